@@ -144,11 +144,10 @@ pub struct Hello {
     /// It wants to leave: it should not coordinate.
     #[prost(bool, tag = "12")]
     pub leaving: bool,
-    /// Of Pacemaker, whose decisions and formats this daemon has; empty: it did not say.
+    /// Of Pacemaker, whose decisions and formats this daemon has.
     #[prost(string, tag = "13")]
     pub feature_set: ::prost::alloc::string::String,
-    /// What its copy of the configuration is worth. Absent: a daemon that knows no eras; where there is one, all
-    /// decide as it does.
+    /// What its copy of the configuration is worth.
     #[prost(message, optional, tag = "14")]
     pub copy: ::core::option::Option<Copy>,
     /// The \<node_state> of each node that had announced a restart when the sender last knew the cluster; only of a
@@ -158,13 +157,13 @@ pub struct Hello {
     /// Members that the sender does not wait for: they have said nothing for too long.
     #[prost(uint32, repeated, tag = "16")]
     pub without: ::prost::alloc::vec::Vec<u32>,
-    /// How many changes of the status its clients may have seen since that configuration. Absent: an older release.
+    /// How many changes of the status its clients may have seen since that configuration.
     #[prost(uint64, optional, tag = "17")]
     pub num_updates: ::core::option::Option<u64>,
-    /// It leaves because its daemon restarts; services go on. Absent: an older release, which does not tell.
+    /// It leaves because its daemon restarts; services go on.
     #[prost(bool, optional, tag = "18")]
     pub restarts: ::core::option::Option<bool>,
-    /// It makes commits that may be merged. Only where all members do is one sent.
+    /// Always true. Release 0.5 merges commits only if every member sets it.
     #[prost(bool, tag = "19")]
     pub merges: bool,
     /// The number of its node list: the ring in which it was ordered, and its place there.
@@ -175,10 +174,10 @@ pub struct Hello {
     /// A <memory> element with the parts of its status that must not be lost if another replica is chosen.
     #[prost(string, tag = "110")]
     pub memory: ::prost::alloc::string::String,
-    /// Which replicated behaviour it supports; 0: that of release 0.1.
+    /// Which replicated behavior it supports. A member below level 5, that of release 0.5, is refused.
     #[prost(uint32, tag = "100")]
     pub feature_level: u32,
-    /// No commit can have been acknowledged without it since it last knew the configuration. Absent: an older release.
+    /// No commit can have been acknowledged without it since it last knew the configuration.
     #[prost(bool, optional, tag = "101")]
     pub current: ::core::option::Option<bool>,
     /// Absent nodes that cannot have newer commits until they meet the sender.
@@ -187,13 +186,13 @@ pub struct Hello {
     /// The sender's node list, if it has replaced an earlier one and is in effect.
     #[prost(message, optional, tag = "160")]
     pub effective_list: ::core::option::Option<NodeList>,
-    /// What gives the sender quorum in one half of the cluster. Empty from older releases.
+    /// What gives the sender quorum in one half of the cluster.
     #[prost(string, tag = "161")]
     pub tie_breaker: ::prost::alloc::string::String,
     /// The node has not been in a partition that may act since it booted or stopped cleanly.
     #[prost(bool, tag = "162")]
     pub is_newcomer: bool,
-    /// The machine has been running for at least this long. Absent: unknown, or an older release.
+    /// The machine has been running for at least this long. Absent: unknown.
     #[prost(uint64, optional, tag = "163")]
     pub uptime_ms: ::core::option::Option<u64>,
     /// What its partition is doing for clients now.
@@ -245,7 +244,7 @@ pub struct DoorReply {
     #[prost(bytes = "bytes", tag = "3")]
     pub key: ::prost::bytes::Bytes,
 }
-/// A node list for the running cluster. Sent only where all members know it.
+/// A node list for the running cluster.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeList {
     /// Its number. In a question: that of the list from which it was made.
@@ -330,6 +329,7 @@ pub struct State {
     pub parts_bytes: u64,
 }
 /// A piece of an encoded State or Rejoin. Offset 0 begins a transfer and ends any earlier one of the sender.
+/// A member that refuses another sends empty ones, which only restart the timeout of the exchange.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Part {
     #[prost(message, optional, tag = "1")]
@@ -447,15 +447,15 @@ pub struct Commit {
     /// The resources that must be up when `trial_s` ends. If there are any and they are, the cluster confirms the commit itself.
     #[prost(string, repeated, tag = "13")]
     pub awaited: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// It is applied even if no era is open. This counts only if every member has feature level 4.
+    /// It is applied even if no era is open.
     #[prost(bool, tag = "14")]
     pub provisional: bool,
-    /// As in the request of a client. Both count only if every member has feature level 4.
+    /// As in the request of a client.
     #[prost(bool, tag = "15")]
     pub orderly: bool,
     #[prost(uint64, tag = "16")]
     pub reverts_since_ms: u64,
-    /// As in the request of a client. It counts only if every member has feature level 5.
+    /// As in the request of a client.
     #[prost(btree_map = "string, string", tag = "17")]
     pub renames: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -781,7 +781,7 @@ pub struct Forget {
     /// What is recorded of fencing instead, of the node or of all.
     #[prost(bool, tag = "11")]
     pub fencing: bool,
-    /// Further resources. They count only if every member has feature level 3.
+    /// Further resources.
     #[prost(string, repeated, tag = "12")]
     pub others: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -798,10 +798,10 @@ pub struct Failure {
     pub reason: ::prost::alloc::string::String,
     #[prost(uint64, tag = "5")]
     pub time_s: u64,
-    /// The transition key of a pending stop that has failed. It counts only if every member has feature level 4.
+    /// The transition key of a pending stop that has failed.
     #[prost(string, tag = "6")]
     pub stop_key: ::prost::alloc::string::String,
-    /// The pending operations of the resource will have no result, and are erased. This needs feature level 4, too.
+    /// The pending operations of the resource will have no result, and are erased.
     #[prost(bool, tag = "7")]
     pub ends_pending: bool,
 }
@@ -861,7 +861,7 @@ pub struct FenceOutcome {
     pub not_mine: bool,
     #[prost(string, tag = "5")]
     pub message: ::prost::alloc::string::String,
-    /// The operation was canceled during its delay. Releases 0.1 and 0.2 send and read only `message`.
+    /// The operation was canceled during its delay.
     #[prost(bool, tag = "80")]
     pub canceled: bool,
     /// The failure came before the device was asked to act.
@@ -1000,7 +1000,7 @@ pub struct AskFence {
     pub confirm: bool,
     #[prost(uint64, tag = "4")]
     pub timeout_ms: u64,
-    /// As in FenceRequest; a version that does not know them names the node and does not wait.
+    /// As in FenceRequest.
     #[prost(string, tag = "5")]
     pub client: ::prost::alloc::string::String,
     #[prost(sint32, tag = "6")]
@@ -1008,7 +1008,7 @@ pub struct AskFence {
     /// As in FenceRequest. Every member acts on this; the coordinator answers.
     #[prost(bool, tag = "70")]
     pub continue_without_absent: bool,
-    /// As in FenceRequest. Releases 0.1 and 0.2 ignore these three.
+    /// As in FenceRequest.
     #[prost(uint64, tag = "90")]
     pub device_timeout_ms: u64,
     #[prost(string, repeated, tag = "91")]
@@ -1034,7 +1034,7 @@ pub struct Answer {
     pub troubles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "8")]
     pub fencing: ::prost::alloc::vec::Vec<FencingUnderWay>,
-    /// `troubles` with their types, each an encoded crm.v1.TroubleReport. Empty from releases 0.1 and 0.2.
+    /// `troubles` with their types, each an encoded crm.v1.TroubleReport.
     #[prost(bytes = "bytes", repeated, tag = "80")]
     pub problems: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     /// The offset with which the coordinator evaluates date rules, in seconds east of UTC.
@@ -1077,7 +1077,7 @@ pub struct Step {
     /// The nodes that it fences or unfences.
     #[prost(string, repeated, tag = "81")]
     pub fenced: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// As in crm.v1.Event. Releases 0.1 and 0.2 send none of these.
+    /// As in crm.v1.Event.
     #[prost(uint64, tag = "100")]
     pub id: u64,
     #[prost(uint64, repeated, tag = "101")]
@@ -1092,7 +1092,7 @@ pub struct Step {
     pub resource: ::prost::alloc::string::String,
 }
 /// An event that only the sender knows of, for the history of every member. It changes nothing and does not count for
-/// a replica's position, so that older releases, which cannot read it, stay in sync.
+/// a replica's position.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Note {
     /// An encoded crm.v1.Event.
@@ -1125,7 +1125,7 @@ pub struct Inquiry {
     /// Who is to answer.
     #[prost(uint32, repeated, tag = "2")]
     pub nodes: ::prost::alloc::vec::Vec<u32>,
-    /// The user who asked for a command or a file to be written; empty from older releases.
+    /// The user who asked for a command or a file to be written.
     #[prost(string, tag = "140")]
     pub author: ::prost::alloc::string::String,
     /// As in NodeQuery. `what` is then only for members that run a release up to 0.3.

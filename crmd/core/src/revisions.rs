@@ -79,15 +79,9 @@ impl Revisions {
         revisions
     }
 
-    /// As many of the newest as have room in a message.
-    pub fn to_wire(&self, mut room: usize) -> Vec<Revision> {
-        let fits = |revision: &&Arc<Revision>| {
-            let length = revision.encoded_len();
-            let fits = length <= room;
-            room = room.saturating_sub(length);
-            fits
-        };
-        self.all.iter().take_while(fits).map(|r| Revision::clone(r)).collect()
+    /// All revisions, newest first.
+    pub fn to_wire(&self) -> Vec<Revision> {
+        self.all.iter().map(|revision| Revision::clone(revision)).collect()
     }
 
     /// Remembers a commit that has just been made.
@@ -445,7 +439,7 @@ mod tests {
         let revisions = trial_outlasts(2600, 1);
         let newest = revisions.iter().take(MOST).map(|r| version_of(r.made.as_ref()).epoch);
         assert!(newest.eq((2101..=2600).rev()), "the newest ones are not merged");
-        assert_eq!(Revisions::from_wire(revisions.to_wire(usize::MAX)), revisions);
+        assert_eq!(Revisions::from_wire(revisions.to_wire()), revisions);
     }
 
     #[test]
@@ -459,9 +453,6 @@ mod tests {
         for epoch in 1..=9 {
             revisions.add(step(&mut cib, epoch, Commit::default()));
         }
-        assert_eq!(Revisions::from_wire(revisions.to_wire(usize::MAX)), revisions);
-        let some = revisions.to_wire(revisions.bytes / 2);
-        assert!((1..9).contains(&some.len()), "{}", some.len());
-        assert_eq!(version_of(some[0].made.as_ref()), at(9), "the newest");
+        assert_eq!(Revisions::from_wire(revisions.to_wire()), revisions);
     }
 }

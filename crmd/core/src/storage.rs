@@ -9,8 +9,8 @@
 //! removed; damage is told from it, set aside, and never taken for an empty configuration in silence (C6). The
 //! status is not stored.
 //!
-//! A clean stop folds the log into the snapshot ([`checkpoint`]). Releases with store format 1 read snapshots but
-//! not `commits.log`, so this is what makes a downgrade keep every commit.
+//! A clean stop folds the log into the snapshot ([`checkpoint`]). An administrator, and `crm cluster
+//! migrate`, can then read the whole configuration from `cib.xml`.
 
 mod away;
 pub mod files;

@@ -91,8 +91,7 @@ impl Disk {
         Some(Trouble::SecretNotStored { node: node.into(), secret, error })
     }
 
-    /// Stops both threads, and folds the commit log into the snapshot. A failure loses nothing, but matters before a
-    /// downgrade.
+    /// Stops both threads, and folds the commit log into the snapshot. A failure loses nothing.
     pub(super) async fn checkpoint(self, directory: PathBuf) {
         let Disk { storage, reports, secrets, .. } = self;
         // Closing their queues makes the threads exit.
@@ -109,8 +108,7 @@ impl Disk {
 
         if let Err(why) = outcome {
             tracing::warn!(
-                "the final snapshot was not written: {why}. The commit log has every commit; before a downgrade, \
-                 start and stop this daemon once more"
+                "the final snapshot was not written: {why}. The commit log has every commit"
             );
         }
     }

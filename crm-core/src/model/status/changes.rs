@@ -353,11 +353,6 @@ impl StatusMut<'_> {
         });
     }
 
-    /// Erases the whole section.
-    pub fn forget_changes(&mut self) {
-        self.retain_changes(|_| false);
-    }
-
     fn retain_changes(&mut self, keeps: impl FnMut(&Element) -> bool) {
         self.section().child_or_insert(SECTION).retain(keeps);
         self.section().retain(|part| part.name() != SECTION || !part.nodes().is_empty());

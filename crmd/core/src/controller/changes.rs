@@ -8,8 +8,7 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::{Element, changed_objects};
-use crm_core::model::change::{self, Renames, release_04};
-use crm_core::model::properties::Properties;
+use crm_core::model::change::{self, Renames};
 use crm_core::model::status::changes::Recorded;
 use crm_core::model::status::history::{self, ResourceHistory, base};
 use crm_core::model::status::{self, NodeState, changes, failures};
@@ -20,7 +19,6 @@ use crm_rules::related::Related;
 use super::cib::calls::Host;
 use super::context::{Context, StatusWriter};
 use super::events::Change;
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{lineage, operations};
 
@@ -37,9 +35,7 @@ pub fn on_commit(
     out: &mut Outbox,
 ) -> Renames {
     let mut renames = Renames::default();
-    if let Some(old) = before.child("configuration")
-        && cx.all_support(Capability::Release04)
-    {
+    if let Some(old) = before.child("configuration") {
         renames = record_changes(cx, old, commit);
 
         let is_revert = commit.reverts_since_ms > 0;
@@ -48,44 +44,24 @@ pub fn on_commit(
         }
     }
 
-    log_lineage(cx, before, &renames, out);
+    for event in lineage::events(before, cx.document(), &renames) {
+        out.record(event);
+    }
     renames
 }
 
 /// Records the removals and renames of a commit in the status. `old` is the configuration before it.
 fn record_changes(cx: &mut StatusWriter<'_>, old: &Element, commit: &Commit) -> Renames {
-    // Since release 0.5, a commit states its renames. Release 0.4 infers them from the two configurations.
-    let are_renames_stated = cx.all_support(Capability::Release05);
-
     let mut renames = Renames::default();
     cx.update(|status| {
-        if are_renames_stated {
-            status.note_reused_ids();
-        }
+        status.note_reused_ids();
         status.forget_outdated_changes();
 
         if commit.orderly {
-            renames = if are_renames_stated {
-                change::carry_out(status, old, &commit.renames.iter().collect())
-            } else {
-                release_04::carry_out(status, old)
-            };
+            renames = change::carry_out(status, old, &commit.renames.iter().collect());
         }
     });
     renames
-}
-
-/// Adds the [`lineage`] events of a commit to the event history.
-fn log_lineage(cx: &Context, before: &Element, renames: &Renames, out: &mut Outbox) {
-    let logged_renames = if cx.all_support(Capability::Release05) {
-        renames.clone()
-    } else {
-        lineage::with_services(before, cx.document(), renames)
-    };
-
-    for event in lineage::events(before, cx.document(), &logged_renames) {
-        out.record(event);
-    }
 }
 
 /// Cleans up the failures since the commit that `revert` reverts. `old` is the configuration before the revert.
@@ -170,7 +146,8 @@ pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) -> Vec<String> {
 /// them.
 pub fn unused<'a>(cx: &Context, former_ids: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut ids = Vec::from_iter(former_ids);
-    if ids.is_empty() || !are_removals_tracked(cx) {
+    // Without orderly removals, resources stop as orphans, and nothing shows which still have to.
+    if ids.is_empty() || !cx.properties().stops_removed_resources() {
         return Vec::new();
     }
 
@@ -182,21 +159,6 @@ pub fn unused<'a>(cx: &Context, former_ids: impl Iterator<Item = &'a str>) -> Ve
 
     ids.retain(|id| !configured.contains_key(id) && !stopping.contains(id));
     ids.into_iter().map(String::from).collect()
-}
-
-/// Whether removals show which resources still have to stop. With a member of release 0.4, or without orderly removals,
-/// they stop as orphans instead.
-fn are_removals_tracked(cx: &Context) -> bool {
-    cx.all_support(Capability::Release05)
-        && Properties::in_force(cx.document()).stops_removed_resources()
-}
-
-/// Drops the recorded changes if a member has announced a release before 0.4. That member would let them go stale, and
-/// show them to its clients.
-pub fn on_releases_known(cx: &mut StatusWriter<'_>) {
-    if changes::are_recorded(cx.document()) && !cx.all_support(Capability::Release04) {
-        cx.change(|status| status.forget_changes());
-    }
 }
 
 /// Whether a cleanup has ended the removal of an instance on this node, so that it is left running.

@@ -23,10 +23,10 @@ use crm_messaging::proto::peer::Ring;
 use crm_messaging::totem::Timing;
 
 use super::authority::Authority;
-use super::cib::calls::{Host, Releases};
+use super::cib::calls::Host;
 use super::cib::replica::Replica;
 use super::cib::{self, Cib};
-use super::membership::{self, Capability, Membership};
+use super::membership::{self, Membership};
 use super::outbox::Outbox;
 use super::roster::Roster;
 use super::wire::{ring_from_wire, ring_to_wire};
@@ -148,16 +148,13 @@ impl Context {
             return Some(Host::Member(node));
         }
 
-        let is_remote =
-            remote_state::find(self.document(), name).is_some() && self.supports_remote_nodes();
+        let is_remote = remote_state::find(self.document(), name).is_some();
         is_remote.then(|| Host::Remote(name.into()))
     }
 
-    /// Whether the status or the configuration has a remote or guest node of this name that the members can run.
+    /// Whether the status or the configuration has a remote or guest node of this name.
     pub fn is_remote_node(&self, name: &str) -> bool {
-        self.supports_remote_nodes()
-            && self.node_named(name).is_none()
-            && remote_state::is_node(self.document(), name)
+        self.node_named(name).is_none() && remote_state::is_node(self.document(), name)
     }
 
     /// The member of the view through which orders reach a remote node.
@@ -169,18 +166,6 @@ impl Context {
     /// Like [`Context::holder_of`], by the remote node's name.
     pub fn holder_of_node(&self, name: &str) -> Option<NodeId> {
         self.holder_of(remote_state::find(self.document(), name)?)
-    }
-
-    pub fn supports_remote_nodes(&self) -> bool {
-        self.all_support(Capability::RemoteNodes)
-    }
-
-    /// The releases that all members have reached, which decide how a result is recorded.
-    pub fn releases(&self) -> Releases {
-        Releases {
-            is_release_03: self.all_support(Capability::Release03),
-            is_release_05: self.all_support(Capability::Release05),
-        }
     }
 
     /// The current view. `None` before the first one.
@@ -229,11 +214,6 @@ impl Context {
     /// time, so orders from another node or ring are ignored.
     pub fn is_from_coordinator(&self, from: NodeId, ring: Option<&Ring>) -> bool {
         self.membership.coordinator() == Some(from) && ring_from_wire(ring) == self.ring()
-    }
-
-    /// Whether all members support a capability. They get the same answer at the same position in the message order.
-    pub fn all_support(&self, capability: Capability) -> bool {
-        self.membership.capabilities().all_support(capability)
     }
 
     pub fn replica(&self) -> &Replica {

@@ -9,7 +9,6 @@ use crm_messaging::group::NodeId;
 use super::Effect;
 use super::context::Context;
 use super::events::FencedNode;
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::requests::{Asker, answer};
 
@@ -34,9 +33,6 @@ fn grant(cx: &Context, out: &mut Outbox) -> Result<(), String> {
     }
     if absent.is_empty() {
         return Err("all nodes are online".into());
-    }
-    if !cx.all_support(Capability::Release03) {
-        return Err("a member runs an older release: upgrade or stop it first".into());
     }
     let names = cx.roster.names_of(&absent);
     out.log(

@@ -8,6 +8,7 @@ use crm_messaging::group::{ListId, NodeId, RingId, View};
 
 use super::Controller;
 use super::context::Context;
+pub use super::membership::LEVEL;
 use crate::replication::DownEvidence;
 
 /// Read-only access to a controller.
@@ -71,11 +72,6 @@ impl<'a> Inspector<'a> {
     /// Whether it plans and gives orders.
     pub fn is_coordinating(&self) -> bool {
         self.0.coordination.is_active()
-    }
-
-    /// Whether all members support eras.
-    pub fn uses_eras(&self) -> bool {
-        self.0.context.all_support(super::membership::Capability::Eras)
     }
 
     /// Whether it knows a node, which may have been removed.

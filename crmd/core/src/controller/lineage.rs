@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_api::event::Code;
 use crm_api::proto::Event;
 use crm_core::cib::Element;
-use crm_core::model::change::{Renames, primitives, with_resembling};
+use crm_core::model::change::{Renames, primitives};
 use crm_core::model::status::changes;
 
 /// The top-level resource of each primitive.
@@ -41,19 +41,6 @@ pub fn events(before: &Element, after: &Element, renames: &Renames) -> Vec<Event
         }
     }
     events
-}
-
-/// `renames`, plus the groups and clones whose members have moved to a new group or clone.
-///
-/// The rules of release 0.4 rename only primitives.
-pub fn with_services(before: &Element, after: &Element, renames: &Renames) -> Renames {
-    let Some(old) = before.child("configuration") else { return renames.clone() };
-    let Some(new) = after.child("configuration") else { return renames.clone() };
-
-    let former_primitives = services(before);
-    let detected = with_resembling(renames, old, new);
-    let containers = detected.iter().filter(|(id, _)| !former_primitives.contains_key(id));
-    renames.iter().chain(containers).collect()
 }
 
 fn services(cib: &Element) -> Services<'_> {
@@ -110,15 +97,6 @@ mod tests {
             format!("{} {} {} {:?}", event.code, event.resource, event.action, event.active)
         });
         assert_eq!(Vec::from_iter(fields), ["renamed mail post []", "regrouped web site []"]);
-    }
-
-    #[test]
-    fn a_renamed_group_is_recognized_in_a_mixed_cluster() {
-        let before = cib("ip app", "mail");
-        let renames = Renames::one("web", "site");
-
-        let after = renames.applied_to(&before);
-        assert_eq!(with_services(&before, &after, &Renames::default()), renames);
     }
 
     #[test]

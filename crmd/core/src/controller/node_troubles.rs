@@ -19,12 +19,31 @@ const MAX_PER_NODE: usize = 128;
 #[derive(Clone, Debug, Default)]
 pub struct NodeTroubles {
     own: Vec<Trouble>,
+    /// The members that this daemon refuses. They learn of that only from this report.
+    refusals: Vec<Trouble>,
     others: BTreeMap<NodeId, Vec<Trouble>>,
 }
 
 impl NodeTroubles {
     pub fn all(&self) -> impl Iterator<Item = Trouble> {
-        self.own.iter().chain(self.others.values().flatten()).cloned()
+        self.local().chain(self.others.values().flatten()).cloned()
+    }
+
+    fn local(&self) -> impl Iterator<Item = &Trouble> {
+        self.refusals.iter().chain(&self.own)
+    }
+
+    /// Replaces the problems about refused members, and logs the new ones on all members.
+    pub fn set_refusals(&mut self, refusals: Vec<Trouble>, out: &mut Outbox) {
+        if refusals == self.refusals {
+            return;
+        }
+
+        for new in refusals.iter().filter(|refusal| !self.refusals.contains(refusal)) {
+            out.share_failure("membership", new.to_string());
+        }
+        self.refusals = refusals;
+        self.send(out);
     }
 
     /// These are the problems of this machine now.
@@ -79,13 +98,13 @@ impl NodeTroubles {
 
     pub fn begin_view(&mut self, view: &View, out: &mut Outbox) {
         view.departed.iter().for_each(|(node, _)| _ = self.others.remove(node));
-        if !self.own.is_empty() && !view.joined.is_empty() {
+        if self.local().next().is_some() && !view.joined.is_empty() {
             self.send(out);
         }
     }
 
     fn send(&self, out: &mut Outbox) {
-        let reports = self.own.iter().map(|it| TroubleReport::from(it).encode_to_vec().into());
+        let reports = self.local().map(|it| TroubleReport::from(it).encode_to_vec().into());
         out.send(Body::NodeTroubles(peer::NodeTroubles { reports: reports.collect() }));
     }
 }

@@ -95,6 +95,11 @@ impl Outbox {
         self.record(proto::Event { failed: true, ..minor_entry(kind, node, resource, text) });
     }
 
+    /// Like [`Outbox::log_failure`], for the histories of all members.
+    pub fn share_failure(&mut self, kind: &'static str, text: String) {
+        self.share(proto::Event { failed: true, ..minor_entry(kind, "", "", text) });
+    }
+
     /// Like [`Outbox::log`], for an event about a node that clients recognize by its action.
     pub fn log_action(
         &mut self,

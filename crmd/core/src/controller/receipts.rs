@@ -37,10 +37,6 @@ impl Receipts {
         }
     }
 
-    pub fn has(&self, node: NodeId) -> bool {
-        self.from.contains(&node)
-    }
-
     /// Whether a majority of all votes has confirmed, or every active member of a smaller view.
     pub fn are_sufficient(&self, cx: &Context) -> bool {
         let mut active = cx.membership.active_members();

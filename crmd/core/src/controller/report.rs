@@ -3,7 +3,6 @@
 use crm_api::legacy;
 use crm_api::proto::{self, Member, QuorumDevice, StateReply, TroubleReport};
 use crm_api::trouble::Trouble;
-use crm_core::cib::remote::remote_resources;
 use crm_core::devices::Devices;
 use crm_core::model::status::{self, NodeState, Standing};
 use crm_messaging::group::NodeId;
@@ -33,7 +32,7 @@ impl Controller {
         let member = |(&id, name): (&NodeId, &String)| {
             let online = cx.is_member(id);
             let pending = online && !(cx.is_in_sync() && cx.standing(id) == Some(Standing::Member));
-            let daemon_version = cx.membership.capabilities().version_of(id).to_string();
+            let daemon_version = cx.membership.peers().version_of(id).to_string();
             Member { id: id.0, name: name.clone(), online, pending, daemon_version }
         };
         let (version, controller) = (cx.replica().version(), self.state_name().to_string());
@@ -63,8 +62,8 @@ impl Controller {
             needed_for_quorum: None,
             suspicions: self.suspicions.report(cx),
             utc_offset_s: Some(cx.utc_offset_s),
-            orderly_changes: cx.all_support(super::membership::Capability::Release04),
-            stated_renames: cx.all_support(super::membership::Capability::Release05),
+            orderly_changes: true,
+            stated_renames: true,
             load_limits: self
                 .coordination
                 .load_limits(cx, false)
@@ -145,18 +144,12 @@ impl Controller {
         warnings.extend(cx.cib.warnings(&cx.roster));
         warnings.extend(self.node_troubles.all());
         warnings.extend(cx.provisional_warning());
-        warnings.extend(self.commits.warning(cx).map(Trouble::Other));
+        warnings.extend(self.commits.warning().map(Trouble::Other));
         let waiting = cx.outdated_warning().or_else(|| cx.unpromoted_warning());
         warnings.extend(waiting.or_else(|| cx.read_only_warning()));
         warnings.extend(cx.lacks_required_fencing().then_some(Trouble::NeedsFencing));
         warnings.extend(cx.mixed_quorum_warning());
         warnings.extend(self.watchdogs.warnings(cx));
-        if cx.is_in_sync() && !cx.supports_remote_nodes() {
-            let remote =
-                cx.document().child("configuration").map(remote_resources).unwrap_or_default();
-            warnings
-                .extend(remote.iter().map(|id| Trouble::RemoteNode { resource: id.to_string() }));
-        }
         warnings.extend(self.remotes.warnings(cx));
         warnings.extend(self.leases.warnings(cx));
         warnings.extend(node_warnings(cx));

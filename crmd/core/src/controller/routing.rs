@@ -191,7 +191,7 @@ impl Controller {
             return;
         }
 
-        if Remotes::executes(&self.context, &order) {
+        if Remotes::executes(&order) {
             self.remotes.execute(&self.context, order, &mut self.out);
         } else {
             self.execution.execute(&self.context, order, &mut self.out);

@@ -11,7 +11,6 @@ use crm_messaging::group::Takeover;
 
 use super::Effect;
 use super::context::Context;
-use super::membership::Capability;
 use super::outbox::Outbox;
 
 /// The [`Takeover`] setting that was last sent to the ring.
@@ -21,18 +20,16 @@ pub struct TakeoverRule {
 }
 
 impl TakeoverRule {
-    /// Sends a new setting to the ring if the configuration or the members' releases require one.
+    /// Sends a new setting to the ring if the configuration requires one.
     ///
     /// `is_reset_assumed` means that fencing relies on SBD or a watchdog.
     pub fn update(&mut self, cx: &Context, is_reset_assumed: bool, out: &mut Outbox) {
-        // The configuration and the members' releases may still change during a synchronization.
+        // The configuration may still change during a synchronization.
         if !cx.is_in_sync() {
             return;
         }
 
-        // A coordinator of release 0.2 does not await the failure timeout: it begins a lease as soon as it has
-        // excluded a node.
-        let takeover = if is_reset_assumed || !cx.all_support(Capability::Release03) {
+        let takeover = if is_reset_assumed {
             Takeover::AfterExclusion
         } else if cx.is_fencing_enabled() {
             Takeover::AfterFencing

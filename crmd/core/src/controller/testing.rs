@@ -103,11 +103,6 @@ pub fn changed_list(nodes: u32) -> Listing {
 
 /// Delivers a view, and everything that follows from it on a perfect ring with perfect disks.
 pub fn install(members: &mut [Controller], view: &View) {
-    install_altered(members, view, |_, body| body);
-}
-
-/// The same, but each message is changed on its way from its sender.
-pub fn install_altered(members: &mut [Controller], view: &View, alter: fn(NodeId, Body) -> Body) {
     let count = members.len();
     let mut queue: VecDeque<_> = (0..count).map(|at| (at, Input::View(view.clone()))).collect();
     while let Some((at, input)) = queue.pop_front() {
@@ -115,7 +110,6 @@ pub fn install_altered(members: &mut [Controller], view: &View, alter: fn(NodeId
             match effect {
                 Effect::Send(data) => {
                     let from = members[at].context.local();
-                    let data = wire::encode(alter(from, wire::decode(data).unwrap()));
                     queue.extend(
                         (0..count).map(|to| (to, Input::Message { from, data: data.clone() })),
                     );

@@ -20,6 +20,7 @@ use super::*;
 
 mod causes;
 mod housekeeping;
+mod stores;
 mod together;
 mod transfer;
 

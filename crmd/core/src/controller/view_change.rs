@@ -8,8 +8,8 @@
 //!   others. Until then, [`membership`] queues the ordered messages.
 //! - Each member reports its replica in a `Hello`. In the *exchange*, one of the *holders* of the winning replica sends
 //!   it, and the others adopt it. A losing replica whose commits are merged into the winning one is a *branch*.
-//! - The members continue without an *excluded* member: one that is *silent* (it has not synchronized in time), cannot
-//!   receive the state, or has *forked* (its commits cannot be merged).
+//! - The members continue without an *excluded* member: one that is *silent* (it has not synchronized in time) or cannot
+//!   receive the state.
 //! - An *era* is a period in which one view may commit, like a term in Raft. See [`cib`].
 //! - Without fencing, a node that loses quorum stops its resources within its [*lease*](super::leases).
 //! - The [`facts`] are the parts of the status that safety depends on and that no probe can rebuild.
@@ -17,7 +17,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_api::trouble::Trouble;
 use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{HandOver, Hello};
@@ -26,7 +25,7 @@ use super::cib::replica::Replica;
 use super::context::Context;
 use super::membership::{self, Agreement, Exchange, Introduction, Next, Queued};
 use super::roster::removed;
-use super::{Controller, Listing, changes, cib, coordinator, facts, lifecycle, remotes};
+use super::{Controller, Listing, cib, coordinator, facts, leases, lifecycle, remotes};
 use crate::replication::DownEvidence;
 
 impl Controller {
@@ -58,6 +57,8 @@ impl Controller {
                 let agreement = membership.agree_without_exchange(env);
                 self.enter_sync(&agreement);
             }
+            // A `Hello` would only make the others wait for this member again.
+            Next::StayExcluded if membership.has_refused_member() => {}
             // A silent member is readmitted by its `Hello`, which has to name the new ring.
             Next::StayExcluded if membership.is_silent(env.roster.local()) => self.send_hello(),
             // Any other exclusion lasts until the next synchronization.
@@ -219,31 +220,38 @@ impl Controller {
     /// Compares the `Hello`s, and starts the state transfer if one is needed. All members reach the same resolution.
     pub(super) fn on_hellos(&mut self, hellos: BTreeMap<NodeId, Hello>) {
         let resolution = self.context.membership.compare(&hellos);
+        if self.context.membership.has_refused_member() {
+            self.context.membership.refuse(self.context.now.mono);
+            self.lifecycle.repeat_announcements(&self.context, &mut self.out);
+            return;
+        }
         self.adopt_newest_node_list(&hellos);
 
         let cx = &mut self.context;
         cx.cib.compare(&hellos);
-        // Drop the parts of the status that a member of an older release would not keep up to date.
-        facts::on_releases_known(&mut cx.status());
-        changes::on_releases_known(&mut cx.status());
         self.coordination.forget_loads();
         self.reconfiguration.on_hellos(&hellos);
         self.fencing.on_hellos(cx, &hellos, &mut self.out);
 
-        for &node in &resolution.excluded {
-            let name = cx.name_of(node);
-            let text = Trouble::Forked { node: name.clone() }.to_string();
-            self.out.log_failure("membership", &name, "", text);
-        }
-        // At this stage, the resolution excludes only forked members.
-        if resolution.excluded.contains(&cx.local()) {
-            cx.authority.note_fork(&mut self.out);
-            cx.membership.exclude_self(resolution.coordinator);
+        let (membership, env) = cx.membership_mut();
+        membership.begin_exchange(env, hellos, resolution, &self.secrets.to_wire(), &mut self.out);
+    }
+
+    /// Reports the members that are refused, and keeps the others waiting if this node would otherwise come to harm.
+    pub(super) fn advance_refusal(&mut self) {
+        let cx = &mut self.context;
+        self.node_troubles.set_refusals(membership::refusals(cx), &mut self.out);
+        if !cx.membership.is_refusing() {
             return;
         }
 
-        let (membership, env) = cx.membership_mut();
-        membership.begin_exchange(env, hellos, resolution, &self.secrets.to_wire(), &mut self.out);
+        let runs_resources = !self.execution.running().is_empty();
+        let would_be_fenced = cx.is_fencing_enabled() && !cx.authority.is_newcomer();
+        // In these two cases the resources have to stop anyway, and waiting would only delay their recovery.
+        let must_hand_over = self.lifecycle.is_stopping() || leases::is_recovered_after_lease(cx);
+
+        let is_needed = (runs_resources || would_be_fenced) && !must_hand_over;
+        cx.membership.keep_others_waiting(cx.now.mono, is_needed, &mut self.out);
     }
 
     /// Adopts the newest node list that is in effect on any member.

@@ -60,8 +60,6 @@ pub struct Electorate {
     pub quorate: bool,
     /// The votes of all nodes, even if fewer would suffice for quorum.
     pub expected: u32,
-    /// All members allow several nodes without a majority to open an era. Older releases allow only a single node.
-    pub minorities: bool,
 }
 
 impl Electorate {
@@ -354,11 +352,6 @@ impl Member {
 
     /// A view without a majority must be sure that no absent node has continued without it.
     fn obstacle_to_minority(&self, view: &Electorate) -> Option<Closed> {
-        // Compatibility: release 0.1 lets only a single node open an era without a majority.
-        if !view.minorities && view.members.len() > 1 {
-            return Some(Closed::Unsure(self.nodes_outside(view)));
-        }
-
         // Ruling nodes out suffices only if this view has at least half of the votes. Otherwise the absent nodes could
         // later form a majority that includes none of these members.
         let mut unsure = self.absent();

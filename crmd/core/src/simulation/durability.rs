@@ -195,38 +195,6 @@ fn random_trouble_with_unheard_messages_loses_none_either() {
     seeds::run(3_000_000..3_000_004, 2, |seed| commits(seed, true));
 }
 
-/// Nodes of the version before eras and new ones in one cluster: all decide by the old rule, and by the new one
-/// from the view on in which everybody knows it.
-#[test]
-fn a_rolling_upgrade_keeps_everything_and_ends_with_eras() {
-    let mut w = World::new(3, 17);
-    w.before_eras = [N1, N2, N3].into();
-    [N1, N2, N3].iter().for_each(|n| w.boot(*n));
-    w.merge_all();
-    w.rest();
-    w.configure(&format!("{PRIMITIVES}{DEVICE}"), true);
-    let mut asked = Vec::new();
-    for node in [N1, N2, N3] {
-        let other = if node == N1 { N2 } else { N1 };
-        w.stop(node);
-        w.rest();
-        asked.push((w.set_permanent(other, &format!("away{node}")), format!("away{node}")));
-        w.run_for(500);
-        w.before_eras.remove(&node);
-        w.boot(node);
-        w.merge_all();
-        w.rest();
-        assert_eq!(w.eras(), [node == N3; 3], "{node} is new");
-        asked.push((w.set_permanent(node, &format!("new{node}")), format!("new{node}")));
-        w.run_for(500);
-    }
-    for (id, name) in asked {
-        assert!(w.acknowledged(id), "{name}");
-        assert_eq!(w.who_has(&name), [N1, N2, N3], "{name}");
-    }
-    w.all_run_once(&["a", "b", "c", "d"]);
-}
-
 /// With `two_node`: who comes back from a loss of power alone does not know what the other has done meanwhile.
 #[test]
 fn one_of_two_nodes_that_restarts_alone_changes_nothing_before_it_meets_the_other() {

@@ -267,17 +267,6 @@ fn a_daemon_that_is_back_within_the_timeout_keeps_its_resources() {
 }
 
 #[test]
-fn beside_an_older_release_a_daemon_has_to_be_back_at_once() {
-    let mut w = Scenario::new(3, Quorum::Majority, Fencing::Off).build_with(0, |w| {
-        w.set_timing(Timing::default());
-        w.before_eras.insert(NodeId(3));
-    });
-    let home = w.location("a");
-    w.kill_daemon_for(home, 700);
-    assert_eq!((home, w.running("a")), (NodeId(1), 0));
-}
-
-#[test]
 fn a_daemon_that_does_not_return_delays_no_failover() {
     let time = failover_time(&mut unfenced(3, 0), World::kill_only_the_daemon);
     assert!((TIMEOUT..=TIMEOUT + 1_000 + RECOVERY).contains(&time), "{time} ms");

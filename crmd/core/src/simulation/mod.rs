@@ -37,6 +37,7 @@ mod suite;
 mod survival;
 mod tickets;
 mod two_nodes;
+mod upgrades;
 mod watchdogs;
 mod whole;
 pub mod world;

@@ -223,8 +223,8 @@ pub struct World {
     pub meter: Meter,
     /// Reads that were sent when a node dropped a commit: when, and the version that the node had shown.
     reads: BTreeMap<u64, (Ms, Version)>,
-    /// Nodes whose messages are those of the version before eras.
-    pub before_eras: BTreeSet<NodeId>,
+    /// The nodes that stand for an earlier release, with its feature level.
+    pub levels: BTreeMap<NodeId, u32>,
     /// Disks that take nothing: an error, or no answer at all.
     pub full_disk: BTreeSet<NodeId>,
     pub hung_disk: BTreeSet<NodeId>,
@@ -360,7 +360,7 @@ impl World {
             chances_to_compare: 0,
             meter: Meter::default(),
             reads: BTreeMap::new(),
-            before_eras: BTreeSet::new(),
+            levels: BTreeMap::new(),
             full_disk: BTreeSet::new(),
             hung_disk: BTreeSet::new(),
             disk_busy: BTreeMap::new(),
@@ -483,6 +483,7 @@ impl World {
         if is_outdated && !self.clocks_jump && !matches!(input, Input::UtcOffset(_)) {
             self.feed(node, Input::UtcOffset(offset));
         }
+        let input = self.with_level(node, input);
         let chance = if self.bug.is_some() { self.draw("planted bugs", 30) } else { 0 };
         let heard = match self.bug {
             Some(bug) => bug.hear(node, chance, input),
@@ -530,7 +531,6 @@ impl World {
     fn perform(&mut self, node: NodeId, effect: Effect) {
         match effect {
             Effect::Send(m) => {
-                let m = if self.before_eras.contains(&node) { faults::without_eras(m) } else { m };
                 self.note_sent(node, &m);
                 self.send(node, m);
             }

@@ -14,8 +14,6 @@ use super::{away, format1, log, revisions, snapshot};
 const ACCEPT: &str = "accept";
 /// Where damaged files are kept.
 const ASIDE: &str = "damaged";
-/// The configuration that lost against the one that an older release wrote later.
-pub(super) const SUPERSEDED: &str = "superseded.xml";
 /// What a log continues if there was no snapshot before it.
 pub(super) const NOTHING: Digest = [0; 32];
 
@@ -48,8 +46,6 @@ struct Survey {
     damage: Option<String>,
     /// A release with store format 1 was the last to use the directory.
     old: bool,
-    /// A configuration with commits which that release did not see.
-    superseded: Option<Replica>,
     /// Length of the log that `replica` contains and that can be continued.
     log: u64,
 }
@@ -94,12 +90,9 @@ pub fn open(files: &(impl Files + ?Sized)) -> Result<(Replica, Vec<String>), Rec
 pub fn recover(files: &(impl Files + ?Sized)) -> Result<(Replica, Vec<String>), RecoverError> {
     let io = |source| RecoverError::Io { path: files.place(), source };
     files.prepare().map_err(io)?;
-    let Survey { replica, remarks, damage, old, superseded, log } = survey(files).map_err(io)?;
+    let Survey { replica, remarks, damage, old, log } = survey(files).map_err(io)?;
     if let Some(reason) = damage {
         return Err(RecoverError::Damaged { path: files.place(), reason });
-    }
-    if let Some(superseded) = superseded {
-        files.write(SUPERSEDED, snapshot::document(&superseded).as_bytes()).map_err(io)?;
     }
     if old {
         replace(files, &replica).map_err(io)?;
@@ -190,10 +183,8 @@ fn survey(files: &(impl Files + ?Sized)) -> std::io::Result<Survey> {
             remarks.push(format!(
                 "configuration {version} is converted from an older release's format"
             ));
-            let superseded = superseded(files, &content, &converted);
-            remarks.extend(superseded.iter().map(|lost| two_histories(files, lost, &converted)));
             let (replica, damage) = (converted, outcome.err());
-            return Ok(Survey { replica, remarks, damage, old: true, superseded, log: 0 });
+            return Ok(Survey { replica, remarks, damage, old: true, log: 0 });
         }
     }
     let continues = content.base.is_none_or(|base| base == digest);
@@ -229,46 +220,5 @@ fn survey(files: &(impl Files + ?Sized)) -> std::io::Result<Survey> {
         replica.set_mark(Mark { whole: false, alone: false, ..replica.mark() });
     }
     let log = if continues { content.good } else { 0 };
-    Ok(Survey { replica, remarks, damage, old: false, superseded: None, log })
-}
-
-/// The configuration that `commits.log` leads to, if an older release has continued without its commits. That happens
-/// where the downgrade did not follow a clean stop.
-fn superseded(
-    files: &(impl Files + ?Sized),
-    content: &log::Content,
-    converted: &Replica,
-) -> Option<Replica> {
-    let commits = || {
-        content.records.iter().filter_map(|record| match record {
-            Record::Commit(entry) => Some(entry),
-            Record::Mark(_) => None,
-        })
-    };
-    let newest = commits().next_back().map(|entry| (entry.version, entry.chain))?;
-    // The older release has received them from other members.
-    if converted.has(newest) {
-        return None;
-    }
-    let mut replica = match content.base? {
-        NOTHING => Replica::from_disk(empty_cib(), Chain::default(), VecDeque::new()),
-        base => {
-            let names = snapshot::names(files);
-            let mut snapshots = names.iter().filter_map(|name| snapshot::read(files, name).ok());
-            snapshots.find(|snapshot| snapshot.digest == base)?.replica
-        }
-    };
-    commits().try_for_each(|entry| replica.replay(entry)).ok()?;
-    Some(replica)
-}
-
-fn two_histories(files: &(impl Files + ?Sized), lost: &Replica, kept: &Replica) -> String {
-    format!(
-        "this disk has two configuration histories: an older release ran here without the commits up to {}, \
-         because the downgrade did not follow a clean stop. Its configuration {} is kept. The other one is saved \
-         as {}: compare it with 'cibadmin --query' and repeat the changes that are missing",
-        lost.version().configuration(),
-        kept.version().configuration(),
-        files.place().join(SUPERSEDED).display()
-    )
+    Ok(Survey { replica, remarks, damage, old: false, log })
 }

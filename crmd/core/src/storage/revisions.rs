@@ -19,7 +19,7 @@ const DIGEST: usize = 32;
 
 /// Writes all of them in place of what is there.
 pub(super) fn write(files: &(impl Files + ?Sized), revisions: &Revisions) -> std::io::Result<()> {
-    let content = peer::Revisions { all: revisions.to_wire(usize::MAX) }.encode_to_vec();
+    let content = peer::Revisions { all: revisions.to_wire() }.encode_to_vec();
     let digest = Sha256::digest(&content);
     files.write("revisions.new", &[&digest[..], &content].concat())?;
     if !files.has(PREVIOUS) {

@@ -274,7 +274,7 @@ fn a_configuration_from_before_eras_is_taken_over() {
 #[test]
 fn what_the_releases_stored_in_format_2_opens_whole() {
     let apart = ["0.4.0-branch", "0.4.0-conflict", "0.4.0-fork-node1", "0.4.0-fork-node2"];
-    for release in ["0.1.0", "0.2.0", "0.3.0"].into_iter().chain(apart) {
+    for release in ["0.1.0", "0.2.0", "0.3.0", "0.5.0"].into_iter().chain(apart) {
         let sample =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("src/storage/sample-2").join(release);
         let dir = tempfile::tempdir().unwrap();
@@ -464,35 +464,20 @@ fn store_in_format_1(directory: &Path, ids: &[&str]) -> Replica {
 }
 
 #[test]
-fn a_downgrade_after_a_clean_stop_and_the_next_upgrade_keep_every_commit() {
+fn a_checkpoint_leaves_every_commit_in_the_snapshot() {
     let dir = tempfile::tempdir().unwrap();
-    store_in_format_1(dir.path(), &["one"]);
-    let stored = store(dir.path(), &["two", "three"]);
+    let stored = store(dir.path(), &["one", "two"]);
     checkpoint(dir.path()).unwrap();
     same(&snapshot::read(dir.path(), snapshot::FILE).unwrap().replica, &stored);
-    let downgraded = store_in_format_1(dir.path(), &["four"]);
-    let (upgraded, remarks) = recover(dir.path()).unwrap();
-    same(&upgraded, &downgraded);
-    assert_eq!(upgraded.version().epoch, 4);
-    assert!(!dir.path().join(recover::SUPERSEDED).exists(), "{remarks:?}");
-    same(&recover(dir.path()).unwrap().0, &downgraded);
 }
 
 #[test]
-fn a_downgrade_after_a_crash_leaves_two_histories_and_both_are_kept() {
-    // With a snapshot that both logs continue, and without one.
-    for first in [&["one"][..], &[]] {
-        let dir = tempfile::tempdir().unwrap();
-        store(dir.path(), first);
-        checkpoint(dir.path()).unwrap();
-        store(dir.path(), &["two", "three"]);
-        let downgraded = store_in_format_1(dir.path(), &["four"]);
-        let (upgraded, remarks) = recover(dir.path()).unwrap();
-        same(&upgraded, &downgraded);
-        assert!(remarks.iter().any(|r| r.contains("two configuration histories")), "{remarks:?}");
-        let saved = std::fs::read_to_string(dir.path().join(recover::SUPERSEDED)).unwrap();
-        assert!(saved.contains("\"three\"") && !saved.contains("\"four\""), "{saved}");
-    }
+fn commits_in_format_1_continue_a_snapshot_in_format_2() {
+    let dir = tempfile::tempdir().unwrap();
+    store(dir.path(), &["one"]);
+    checkpoint(dir.path()).unwrap();
+    let stored = store_in_format_1(dir.path(), &["two"]);
+    same(&recover(dir.path()).unwrap().0, &stored);
 }
 
 #[test]

@@ -384,7 +384,7 @@ fn prepare(cib: &Element, device: &devices::Device<'_>, request: &FenceRequest<'
     let delay = match request.action {
         // Unfencing is not a race, so it needs no delay.
         "on" => Duration::ZERO,
-        // The device will decline. Compatibility: an executor of an earlier release would wait for the delay first.
+        // The device will decline, which needs no delay.
         _ if is_for_other_nodes(&params, request.target) => Duration::ZERO,
         _ => delay(&params, request.target, request.is_first),
     };

@@ -14,9 +14,6 @@ use super::{Selection, Verdict};
 
 /// One method for each of these rules. [`RULES`](super::RULES) has their order.
 pub trait DaemonRules {
-    /// The rule `hidden-remote-nodes`: remote nodes are not used before all members support them.
-    fn hide_remote_nodes(&self, input: &mut Element);
-
     /// The rule `migrating-connections`: the connection of a guest migrates with its virtual machine.
     fn migrate_connections(&self, input: &mut Element);
 
@@ -60,9 +57,6 @@ pub trait DaemonRules {
     /// The rule `no-start-on-newcomers`: a frozen minority starts nothing on a node that has not had quorum since it
     /// started.
     fn omit_on_newcomers(&self, selection: &mut Selection) -> Verdict;
-
-    /// The rule `unsupported-remote-nodes`: remote nodes stay as they are while a member does not support them.
-    fn omit_unsupported_remote_actions(&self, selection: &mut Selection) -> Verdict;
 
     /// The rule `lost-migration-target`: a minority does not restart a resource that may have migrated to a lost node.
     fn omit_restarts_after_migration(&self, selection: &mut Selection) -> Verdict;

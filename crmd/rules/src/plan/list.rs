@@ -85,11 +85,6 @@ pub static RULES: &[Rule] = &[
         Input(Shared(quorum::stop_within_lease)),
     ),
     rule(
-        "hidden-remote-nodes",
-        "remote nodes are not used before all members support them",
-        Input(Daemon(|daemon, input| daemon.hide_remote_nodes(input))),
-    ),
-    rule(
         "migrating-connections",
         "the connection of a guest migrates with its virtual machine",
         Input(Daemon(|daemon, input| daemon.migrate_connections(input))),
@@ -246,11 +241,6 @@ pub static RULES: &[Rule] = &[
         "no-start-on-newcomers",
         "a frozen minority starts nothing on a node that has not had quorum since it started",
         Omit(Daemon(|daemon, selection| daemon.omit_on_newcomers(selection))),
-    ),
-    rule(
-        "unsupported-remote-nodes",
-        "remote nodes stay as they are while a member does not support them",
-        Omit(Daemon(|daemon, selection| daemon.omit_unsupported_remote_actions(selection))),
     ),
     rule(
         "lost-migration-target",

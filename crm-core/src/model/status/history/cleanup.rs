@@ -20,9 +20,6 @@ pub struct Cleanup<'a> {
     pub keeps_counts: bool,
     /// The history stays, except for its last failure.
     pub keeps_history: bool,
-    /// As in release 0.2, the history is erased even if `operation` is not the one that has failed last, and a probe that
-    /// has found its resource running counts as a failure.
-    pub as_release_02: bool,
 }
 
 impl<'a> Cleanup<'a> {
@@ -32,9 +29,8 @@ impl<'a> Cleanup<'a> {
 
     /// Whether a resource has a recorded failure or a fail count on a node.
     fn finds_failure(&self, state: NodeState<'_>, history: ResourceHistory<'_>) -> bool {
-        let counts = |op: Operation<'_>| self.as_release_02 || !op.is_discovery();
         state.fail_counts().any(|(name, _)| name.concerns(history.id()))
-            || history.operations().any(|op| op.is_failure_record() && counts(op))
+            || history.operations().any(|op| op.is_failure_record() && !op.is_discovery())
     }
 
     /// Whether it names an operation, and that is not the last failure in this history.
@@ -43,7 +39,7 @@ impl<'a> Cleanup<'a> {
             let is_named = |op: Operation<'_>| op.name() == name && op.interval_ms() == interval_ms;
             !history.operations().any(|op| op.is_failure_record() && is_named(op))
         };
-        let is_selective = self.failed_only && !self.keeps_history && !self.as_release_02;
+        let is_selective = self.failed_only && !self.keeps_history;
         is_selective && self.counted_operation().is_some_and(is_other)
     }
 }

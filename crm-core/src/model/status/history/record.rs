@@ -43,15 +43,6 @@ pub struct Order<'a> {
     pub container: Option<&'a str>,
     /// Since when the resource is locked to the node, in seconds of the epoch; otherwise 0.
     pub shutdown_lock: u64,
-    /// A stop leaves the last successful monitors on record, as in Pacemaker. The first release does not, and all
-    /// members have to write the same.
-    pub keeps_monitors: bool,
-    /// A demotion or stop leaves the monitor on record that has found the resource promoted. If both fail, nothing else
-    /// shows that it still is. Release 0.2 does not keep it.
-    pub keeps_promotion: bool,
-    /// A reload leaves a promoted instance on record as promoted. Release 0.3 records it as a start, as Pacemaker does,
-    /// so that the role is lost with the instance's monitor, and a second instance can be promoted.
-    pub reload_keeps_role: bool,
 }
 
 /// How an operation has ended. The default is a success.
@@ -73,11 +64,6 @@ pub struct Outcome<'a> {
     pub restart: (&'a str, &'a str),
     /// The digest without private parameters, and their names; empty if there are none.
     pub secure: (&'a str, &'a str),
-    /// The entry of a later order that is still pending stays. Release 0.2 overwrites it, and all members have to write the same.
-    pub keeps_pending: bool,
-    /// The failed reload of a promoted instance leaves it promoted, so that its recovery demotes it. Release 0.4 records a
-    /// failed start.
-    pub failure_keeps_role: bool,
 }
 
 fn is_reload(operation: &str) -> bool {
@@ -156,8 +142,10 @@ impl StatusMut<'_> {
             since => history.set_attr(SHUTDOWN_LOCK, since.to_string()),
         }
         if ends_recurring(call.operation, call.interval_ms) {
-            let keeps = order.keeps_monitors && call.operation == "stop";
-            let keeps_role = order.keeps_promotion && matches!(call.operation, "demote" | "stop");
+            // A stop leaves the last successful monitors on record, as in Pacemaker.
+            let keeps = call.operation == "stop";
+            // If a demotion and a stop both fail, only this monitor shows that the resource is still promoted.
+            let keeps_role = matches!(call.operation, "demote" | "stop");
             history.retain(|op| {
                 let op = Operation(op);
                 !op.recurs()
@@ -169,8 +157,8 @@ impl StatusMut<'_> {
             call.interval_ms == 0 && !matches!(call.operation, "migrate_to" | "migrate_from");
         let last = format!("{}{LAST}", call.resource);
         let id = if is_last { &last } else { order.operation_key };
-        let reloads_promoted = order.reload_keeps_role
-            && is_reload(call.operation)
+        // Pacemaker records a reload as a start. That would lose the role, so that a second instance could be promoted.
+        let reloads_promoted = is_reload(call.operation)
             && ResourceHistory(history).activity().is_some_and(|activity| activity.is_promoted);
         put(history, id, order.operation_key, name, call, None);
         if reloads_promoted && let Some(op) = history.find_child_mut(|op| op.id() == Some(id)) {
@@ -196,10 +184,10 @@ impl StatusMut<'_> {
         }
         let history = self.node(node, name).into_resource(call);
         let has_failed = is_failure(call.transition_key, outcome.status, outcome.rc);
-        let stays_promoted = (!has_failed || outcome.failure_keeps_role)
-            && ResourceHistory(history).last().is_some_and(|op| {
-                op.reloads_promoted() && op.transition_key() == Some(call.transition_key)
-            });
+        // Even a failed reload leaves the instance promoted, so that its recovery demotes it.
+        let stays_promoted = ResourceHistory(history).last().is_some_and(|op| {
+            op.reloads_promoted() && op.transition_key() == Some(call.transition_key)
+        });
         let operation = if stays_promoted { "promote" } else { recorded_name(call.operation) };
         let call = Call { operation, ..*call };
         let key = operation_key(call.resource, call.operation, call.interval_ms);
@@ -212,7 +200,7 @@ impl StatusMut<'_> {
         let is_later =
             |op: Operation<'_>| op.is_pending() && op.transition_key() != Some(call.transition_key);
         if let Some(later) = ResourceHistory(history).last().filter(|op| is_later(*op)) {
-            ids.retain(|id| !outcome.keeps_pending || id != later.id());
+            ids.retain(|id| id != later.id());
         }
         ids.iter().for_each(|id| put(history, id, &key, name, &call, Some(outcome)));
         true

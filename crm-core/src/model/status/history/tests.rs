@@ -16,7 +16,7 @@ fn call(operation: &'static str, interval_ms: u64, key: &'static str) -> Call<'s
 
 fn order(status: &mut StatusMut<'_>, call: &Call<'_>) {
     let key = operation_key(call.resource, call.operation, call.interval_ms);
-    let order = Order { operation_key: &key, keeps_monitors: true, ..Order::default() };
+    let order = Order { operation_key: &key, ..Order::default() };
     status.record_order(1, "n1", call, &order);
 }
 
@@ -138,7 +138,7 @@ fn a_result_leaves_a_later_order_pending() {
     let status = &mut StatusMut::new(&mut cib);
     let (probe, start) = (call("monitor", 0, "1:1:7:dc"), call("start", 0, "2:2:0:dc"));
     [probe, start].iter().for_each(|call| order(status, call));
-    let outcome = |call_id, rc| Outcome { call_id, rc, keeps_pending: true, ..Outcome::default() };
+    let outcome = |call_id, rc| Outcome { call_id, rc, ..Outcome::default() };
     status.record_result(1, "n1", &probe, &outcome(1, 7));
     assert_eq!(entries(status), ["ip_last_0 -1:193;2:2:0:dc"]);
     status.record_result(1, "n1", &start, &outcome(2, 0));

@@ -85,12 +85,6 @@ impl Release {
         Release::ALL.into_iter().rfind(is_included).unwrap_or_default()
     }
 
-    /// Whether no member of the cluster has said that it has a daemon which knows neither the rules of Pacemaker 3
-    /// nor its schemas.
-    pub fn is_known_to_all(cib: &Element) -> bool {
-        daemon_features(cib).all(|set| Release::with_features(set) == Release::V3)
-    }
-
     /// The feature set that a running cluster has after a commit which changes `before` into `after`.
     ///
     /// It is one that we implement: an older one would change the names of fail counts (N-16). A return to a schema of

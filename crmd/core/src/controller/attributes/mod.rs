@@ -11,7 +11,6 @@ use crm_api::proto::{Attribute, AttributeQuery, AttributeUpdate};
 use crm_core::cib::Element;
 use crm_core::model::status::{NodeState, StatusMut, remote_state, transient};
 use crm_core::model::{attributes, status};
-use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, Settle};
@@ -20,7 +19,6 @@ use prost::Message as _;
 
 use super::context::{Context, StatusWriter};
 use super::events::{Change, FencedNode};
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{Refusal, Reply, RequestId, alerts};
 
@@ -63,11 +61,6 @@ impl Attributes {
         update: AttributeUpdate,
         out: &mut Outbox,
     ) {
-        if update.utilization && !Release::is_known_to_all(cx.document()) {
-            let text = "a member of the cluster has an older release, which does not support transient \
-                    utilization: upgrade that node first";
-            return out.refuse(client, Refusal::NotNow, text);
-        }
         let (name, requested) = (&update.name, update.delay_ms.map(Duration::from_millis));
         let before = self.dampening.delay(name, None, false);
         if update.delay_only {
@@ -77,13 +70,13 @@ impl Attributes {
                 && self.dampening.delay(name, requested, true) != before
             {
                 self.dampening.end_wait(name, cx.now.mono);
-                self.share_delay(cx, name, out);
+                self.share_delay(name, out);
             }
             return out.reply(client, Reply::Done);
         }
         let delay = self.dampening.delay(name, requested, update.change_delay);
         if delay != before {
-            self.share_delay(cx, name, out);
+            self.share_delay(name, out);
         }
         let damped = !delay.is_zero()
             && !self.dampening.is_full()
@@ -109,14 +102,13 @@ impl Attributes {
     }
 
     /// Tells the other members the new delay of an attribute, which applies to their updates too.
-    fn share_delay(&mut self, cx: &Context, name: &str, out: &mut Outbox) {
-        if cx.all_support(Capability::Release03) {
-            let delay = self.dampening.delay(name, None, false);
-            let (name, delay_ms) =
-                (name.into(), u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
-            let change = AttributeChange { name, delay_ms, delay_only: true, ..Default::default() };
-            out.send(Body::Attribute(change));
-        }
+    fn share_delay(&mut self, name: &str, out: &mut Outbox) {
+        let delay = self.dampening.delay(name, None, false);
+        let delay_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX);
+
+        let change =
+            AttributeChange { name: name.into(), delay_ms, delay_only: true, ..Default::default() };
+        out.send(Body::Attribute(change));
     }
 
     /// Sends the changes that arrived together, in as few messages as possible.
@@ -183,7 +175,7 @@ impl Attributes {
     ) {
         let mut changed = Vec::new();
         for change in changes {
-            if self.dampening.is_outdated(change) && cx.all_support(Capability::Release03) {
+            if self.dampening.is_outdated(change) {
                 continue;
             }
             let applied = self.apply(cx, change, out);

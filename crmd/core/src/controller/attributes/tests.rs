@@ -57,9 +57,7 @@ fn only_a_first_value_during_probes_is_not_dampened() {
                 agent: Some(Agent::default()),
                 ..Order::default()
             };
-            cx.status().update(|status| {
-                record_order(status, &Host::Member(node), name, &order, Default::default())
-            });
+            cx.status().update(|status| record_order(status, &Host::Member(node), name, &order));
         }
     }
     set(&mut attributes, &mut cx, "n2", Some(500));

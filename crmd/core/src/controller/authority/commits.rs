@@ -7,7 +7,7 @@
 //! - Under `no-quorum-policy=ignore`, it accepts other changes too.
 //! - A node that waits for its peer after a boot accepts holds and repairs of fencing.
 //!
-//! An *era* is comparable to a term in Raft. If the members use eras, commits are acknowledged only while one is open.
+//! An *era* is comparable to a term in Raft. Commits are acknowledged only while one is open.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -23,7 +23,6 @@ use crm_messaging::group::NodeId;
 use crate::controller::LastRun;
 use crate::controller::cib::configuration::has_resources;
 use crate::controller::context::Context;
-use crate::controller::membership::Capability;
 use crate::replication::Closed;
 
 /// Within this time, a daemon that has replaced another one finds the peers that are running.
@@ -116,21 +115,13 @@ impl Edit {
 }
 
 impl Context {
-    /// Whether this partition has an open era, or quorum where the members use no eras.
+    /// Whether this partition has quorum and an open era.
     pub fn may_commit(&self) -> bool {
-        self.has_quorum() && self.closed_era().is_none()
-    }
-
-    /// Why no era is open, if the members use eras.
-    pub(super) fn closed_era(&self) -> Option<Closed> {
-        if self.all_support(Capability::Eras) { self.cib.closed() } else { None }
+        self.has_quorum() && self.cib.closed().is_none()
     }
 
     /// Whether a commit can be acknowledged now, or why not.
     pub fn check_writable(&self) -> Result<(), String> {
-        if !self.all_support(Capability::Release04) {
-            self.check_own_disk()?;
-        }
         if !self.is_in_sync() {
             return Err("this node has not joined the cluster yet".into());
         }
@@ -138,7 +129,7 @@ impl Context {
             return Err(self.why_read_only());
         }
 
-        if self.all_support(Capability::Eras) && !self.cib.can_acknowledge() {
+        if !self.cib.can_acknowledge() {
             // If the local disk is among the failed ones, its error is the more specific reason.
             self.check_own_disk()?;
             return Err(
@@ -157,17 +148,9 @@ impl Context {
         }
     }
 
-    /// Whether this partition may make provisional commits. A node of an older release would not merge them.
+    /// Whether this partition may make provisional commits.
     pub fn may_commit_provisionally(&self) -> bool {
-        if !self.is_in_sync() || !self.all_support(Capability::Release04) {
-            return false;
-        }
-        let capabilities = self.membership.capabilities();
-        if self.nodes().keys().any(|node| capabilities.predates_release_04(*node)) {
-            return false;
-        }
-
-        self.may_run_services() || self.waits_to_start_resources()
+        self.is_in_sync() && (self.may_run_services() || self.waits_to_start_resources())
     }
 
     /// Whether resources are configured, and this partition waits for absent nodes before it starts them.
@@ -295,7 +278,7 @@ impl Context {
             return None;
         }
 
-        Some(match self.closed_era()? {
+        Some(match self.cib.closed()? {
             Closed::NoView => return None,
             Closed::Unsure(nodes) if self.may_commit_provisionally() && !self.ignores_quorum() => {
                 Trouble::LimitedChanges { nodes: self.roster.names(&nodes) }

@@ -40,9 +40,6 @@ pub struct Authority {
     is_current: bool,
     /// This daemon has synchronized with another member.
     has_met: bool,
-    /// Nodes of an older release have excluded this one for its forked configuration. This stays set if they go
-    /// offline.
-    is_forked: bool,
     /// A peer that is alive would have fenced this node by now.
     has_waited_for_peer: bool,
     /// The record of this run that the next daemon will find.
@@ -92,22 +89,13 @@ impl Authority {
         is_listed: impl Fn(NodeId) -> bool,
     ) {
         let was_current = self.is_current && is_listed(local);
-        self.is_current = was_current
-            || hellos.iter().any(|(node, hello)| is_listed(*node) && claims_current(hello));
+        self.is_current =
+            was_current || hellos.iter().any(|(node, hello)| is_listed(*node) && hello.current());
 
         self.has_met |= hellos.len() > 1;
-        if hellos.len() != 1 {
-            self.is_forked = false;
-        }
 
         let newcomers = hellos.iter().filter(|(_, hello)| hello.is_newcomer);
         self.newcomers = newcomers.map(|(node, _)| *node).collect();
-    }
-
-    /// The other members have excluded this node, because its configuration has forked from theirs.
-    pub fn note_fork(&mut self, out: &mut Outbox) {
-        self.is_forked = true;
-        self.record(LastRun::Left, out);
     }
 
     /// This node is a synchronized member of a partition that may act. If its disk has failed, the next daemon may find
@@ -157,18 +145,10 @@ impl Authority {
         target: &FencedNode,
         out: &mut Outbox,
     ) {
-        if cib.was_last_unconfirmed(target) {
-            self.is_forked = false;
-            if !has_quorum {
-                out.push(Effect::StopWaiting);
-            }
+        if cib.was_last_unconfirmed(target) && !has_quorum {
+            out.push(Effect::StopWaiting);
         }
     }
-}
-
-/// Whether the sender of a `Hello` has a current replica. If it does not report that, having had quorum counts instead.
-fn claims_current(hello: &Hello) -> bool {
-    hello.current.unwrap_or(hello.last_quorate > 0)
 }
 
 /// The decisions, which combine [`Authority`] with the membership, the replica and the settings.
@@ -189,7 +169,7 @@ impl Context {
     /// `last_man_standing`, however, the only node that still counts may be one that has never synchronized.
     pub fn is_stale(&self) -> bool {
         !self.authority.is_current
-            && matches!(self.closed_era(), Some(Closed::Unsure(_)))
+            && matches!(self.cib.closed(), Some(Closed::Unsure(_)))
             && self.must_allow_for_absent_commits()
     }
 
@@ -204,8 +184,7 @@ impl Context {
     /// serving.
     pub fn is_outdated(&self) -> bool {
         let may_fence_peer = self.authority.has_waited_for_peer && self.fences_unknown_nodes();
-        let waits_for_peer = self.is_stale() && self.is_two_node() && !may_fence_peer;
-        waits_for_peer || (self.authority.is_forked && self.must_allow_for_absent_commits())
+        self.is_stale() && self.is_two_node() && !may_fence_peer
     }
 
     /// Whether partitions without a common member can have quorum one after the other.
@@ -269,7 +248,7 @@ impl Context {
 
     /// The nodes that were started with another tie-breaker, as while a witness is added node by node.
     fn other_tie_breakers(&self) -> impl Iterator<Item = (NodeId, &str)> {
-        let tie_breakers = self.membership.capabilities().tie_breakers();
+        let tie_breakers = self.membership.peers().tie_breakers();
         tie_breakers.filter(|(_, theirs)| *theirs != self.tie_breaker())
     }
 

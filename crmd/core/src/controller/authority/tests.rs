@@ -44,16 +44,6 @@ fn the_last_node_does_not_resume_alone_if_its_disk_has_failed() {
 }
 
 #[test]
-fn nothing_is_provisional_after_the_loss_of_a_node_with_release_0_3() {
-    let mut cx = context_after_loss(1, &[("no-quorum-policy", "ignore")]);
-    assert_eq!(cx.check_accepts_changes(), Ok(()));
-    let hello = |feature_level| Hello { feature_level, ..Hello::default() };
-    cx.membership.compare(&[(N1, hello(4)), (N2, hello(3))].into());
-    cx.membership.drop_departed(&view(3, 1));
-    assert!(cx.check_accepts_changes().unwrap_err().contains("no quorum"));
-}
-
-#[test]
 fn a_commit_right_after_a_restart_is_advised_to_wait() {
     let mut settings = Settings { last_run: LastRun::Restarting, ..settings(2, 1) };
     settings.conf.quorum.two_node = true;

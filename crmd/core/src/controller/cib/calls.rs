@@ -137,26 +137,8 @@ pub fn is_ignored_failure(result: &OpResult, is_first_run: bool) -> bool {
         && !is_degraded(result)
 }
 
-/// What the record of an order keeps of the history. It depends on the releases of the members, who must all record an
-/// order in the same way. [`history::Order`] describes each flag.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct KeptHistory {
-    /// A stop keeps the last successful monitors on record. Release 0.1 does not.
-    pub monitors: bool,
-    /// A demotion or stop keeps the monitor that has found the resource promoted. Release 0.2 does not.
-    pub promotion: bool,
-    /// A reload keeps a promoted instance on record as promoted. Release 0.3 does not.
-    pub role_in_reload: bool,
-}
-
 /// Records an order as pending on `node`, whose name is `name`.
-pub fn record_order(
-    status: &mut StatusMut<'_>,
-    node: &Host,
-    name: &str,
-    order: &Order,
-    kept: KeptHistory,
-) {
+pub fn record_order(status: &mut StatusMut<'_>, node: &Host, name: &str, order: &Order) {
     let Some(agent) = order.agent.as_ref().map(agent) else { return };
     let param = |name| order.params.get(name).map(String::as_str);
 
@@ -180,23 +162,9 @@ pub fn record_order(
         operation_key: &order.operation_key,
         container,
         shutdown_lock: u64::try_from(order.shutdown_lock).unwrap_or(0),
-        keeps_monitors: kept.monitors,
-        keeps_promotion: kept.promotion,
-        reload_keeps_role: kept.role_in_reload,
     };
 
     status.record_order(node, name, &call, &details);
-}
-
-/// The releases that all members have reached. They must all record a result in the same way.
-#[derive(Clone, Copy, Debug)]
-pub struct Releases {
-    /// All run 0.3 or later. Release 0.2 counts the instances of a unique clone together, and lets a result replace a
-    /// later order.
-    pub is_release_03: bool,
-    /// All run 0.5 or later, so a failed reload leaves a promoted instance on record as promoted
-    /// ([`Outcome::failure_keeps_role`]).
-    pub is_release_05: bool,
 }
 
 /// Records a result on `node`, whose name is `name`, and counts it if it is a failure that its order wants counted.
@@ -206,9 +174,7 @@ pub fn record_result(
     node: &Host,
     name: &str,
     result: &OpResult,
-    releases: Releases,
 ) -> bool {
-    let Releases { is_release_03, is_release_05 } = releases;
     // Some operations leave no trace in the history. Their results are still valid.
     if !history::is_recorded(&result.operation) {
         return true;
@@ -234,8 +200,6 @@ pub fn record_result(
         queue_ms: result.queue_ms,
         restart: (&result.restart_digest, &result.force_restart),
         secure: (&result.secure_digest, &result.secure_params),
-        keeps_pending: is_release_03,
-        failure_keeps_role: is_release_05,
     };
     let is_current = status.record_result(node, name, &call, &outcome);
 
@@ -244,10 +208,7 @@ pub fn record_result(
         && is_failure(result)
     {
         let operation = (call.operation, call.interval_ms);
-        // Each instance of a unique clone has its own count. While a member runs release 0.2 or older, they share one,
-        // under the ID without the instance number.
-        let resource = if is_release_03 { call.resource } else { history::base(call.resource) };
-        status.count_failure(node, resource, operation, count, call.time_s);
+        status.count_failure(node, call.resource, operation, count, call.time_s);
     }
     is_current
 }

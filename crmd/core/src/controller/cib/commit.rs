@@ -24,7 +24,6 @@ use super::replica::{CommitError, Link, LogEntry, head, version_at};
 use super::{CLUSTER_USER, Cib, Env, Rejection};
 use crate::controller::Effect;
 use crate::controller::events::Change;
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::wire::ring_from_wire;
 use crate::replication::Index;
@@ -36,14 +35,11 @@ impl Cib {
         &mut self,
         env: Env<'_>,
         from: NodeId,
-        commit: &mut Commit,
+        commit: &Commit,
         out: &mut Outbox,
     ) -> Result<Version, Rejection> {
-        // The commit may have been sent in an earlier view, whose members supported more than the current ones. A flag
-        // that a member of an older release would ignore is cleared, so that all decide alike.
-        commit.merge &= env.all_support(Capability::MergedCommits);
-        commit.provisional &= env.all_support(Capability::Release04);
-        self.check_acceptable(env, commit)?;
+        self.check_view(env, commit)?;
+        self.check_base(commit)?;
 
         let origin = env.roster.name_of(from);
         let before = self.replica.head();
@@ -61,17 +57,6 @@ impl Cib {
         out.record(event);
         out.changed(Change::Configuration);
         Ok(version)
-    }
-
-    /// Checks that the view may commit, and that the commit continues this replica's history.
-    fn check_acceptable(&self, env: Env<'_>, commit: &Commit) -> Result<(), Rejection> {
-        // While a member's release has no eras, quorum is the only condition.
-        if !env.all_support(Capability::Eras) {
-            return if env.membership.has_quorum() { Ok(()) } else { Err(Rejection::ReadOnly) };
-        }
-
-        self.check_view(env, commit)?;
-        self.check_base(commit)
     }
 
     /// Checks that the commit can be added to the open era, or to a branch.
@@ -128,10 +113,6 @@ impl Cib {
 
     /// Returns the newest version that is on enough disks, and records it in the mark.
     pub fn acknowledge(&mut self, env: Env<'_>) -> Option<Version> {
-        if !env.all_support(Capability::Eras) {
-            return self.durable_without_eras(env);
-        }
-
         let durable = self.acknowledged()?;
         let durable_index = Index(durable.admin_epoch, durable.epoch);
 
@@ -169,27 +150,6 @@ impl Cib {
         version_of(revision.made.as_ref()) == version
             && revision.objects.is_empty()
             && revision.commit.as_ref().is_some_and(|commit| commit.author == CLUSTER_USER)
-    }
-
-    /// The rule of the release before eras: a commit must be on the disks of a majority of the node list, or of every
-    /// member of a smaller view. If the votes differ from the number of nodes, every member must have it.
-    fn durable_without_eras(&self, env: Env<'_>) -> Option<Version> {
-        let view = env.membership.view()?;
-        let node_count = env.roster.settings().nodes.len();
-        let member_count = view.members.len();
-
-        let has_one_vote_per_node = usize::try_from(view.expected_votes) == Ok(node_count);
-        let disks_needed = if has_one_vote_per_node {
-            (node_count / 2 + 1).min(member_count)
-        } else {
-            member_count
-        };
-
-        // With the newest version first, the one in position n is on at least n disks.
-        let mut versions: Vec<Version> =
-            view.members.iter().filter_map(|member| self.stored.get(member).copied()).collect();
-        versions.sort_unstable_by_key(|version| std::cmp::Reverse(*version));
-        versions.get(disks_needed.checked_sub(1)?).copied()
     }
 }
 

@@ -9,7 +9,7 @@
 //!
 //! Terms:
 //!
-//! - The *replica*, or copy, is a member's CIB. Its [`Mark`] is stored with it, and names its latest era.
+//! - The *replica*, or copy, is a member's CIB. Its *mark* is stored with it, and names its latest era.
 //! - The *exchange* is the transfer of the winning replica to the *receivers*, the members that had another one.
 //! - An absent node is *ruled out* if it cannot have newer commits. A view without a majority needs that, or an
 //!   operator's confirmation, for every absent node.
@@ -27,10 +27,10 @@ use crm_messaging::proto::peer::{Hello, State};
 use super::replica::links_from_wire;
 use super::{Cib, Env};
 use crate::controller::events::FencedNode;
-use crate::controller::membership::{Capability, Exchange, Membership, claims};
+use crate::controller::membership::{Exchange, Membership, claims};
 use crate::controller::outbox::Outbox;
 use crate::controller::{Effect, Listing};
-use crate::replication::{DownEvidence, Electorate, Mark, NO_ERA};
+use crate::replication::{DownEvidence, Electorate};
 
 impl Cib {
     /// Ends the era, because a view begins or a member is readmitted to it. `joined` are the members that were not with
@@ -67,10 +67,7 @@ impl Cib {
 
     /// Completes the state transfer, after which all members have the same replica.
     pub fn finish_exchange(&mut self, exchange: &Exchange, membership: &Membership, local: NodeId) {
-        // All members must have the same count of status updates, and one of release 0.1 would not raise its own.
-        if membership.capabilities().all_support(Capability::UniformStatus) {
-            self.adopt_highest_update_count(&exchange.hellos);
-        }
+        self.adopt_highest_update_count(&exchange.hellos);
         self.adopt_latest_service_time(&exchange.hellos);
         self.note_stored_versions(exchange, membership, local);
     }
@@ -135,12 +132,7 @@ impl Cib {
         }
 
         let before = self.replica.mark();
-        let has_begun = if env.all_support(Capability::Eras) {
-            self.open_era_if_allowed(env, view)
-        } else {
-            self.advance_mark_without_eras(view);
-            false
-        };
+        let has_begun = self.open_era_if_allowed(env, view);
 
         if is_adopted {
             // An adopted replica does not continue the log on disk, so it is written whole.
@@ -162,32 +154,14 @@ impl Cib {
         true
     }
 
-    /// For a view with a member whose release has no eras. Such a view commits whenever it has quorum. A replica that
-    /// has been in an era then takes this ring as its era, so that it outranks those of absent nodes when eras are
-    /// compared again.
-    fn advance_mark_without_eras(&mut self, view: &View) {
-        let mark = self.replica.mark();
-        if view.quorate && mark.era != NO_ERA {
-            self.replica.set_mark(Mark { era: view.ring, alone: false, branch: None, ..mark });
-        }
-    }
-
     /// Describes a synchronized view for the commit rule.
     fn electorate(&self, env: Env<'_>, view: &View) -> Electorate {
-        let is_release_02 = env.all_support(Capability::Release02);
-
-        let device_votes = match env.roster.settings().conf.quorum_options.device {
-            // A quorum device has votes, but no copy of the configuration, so they are subtracted.
-            Some(device) if is_release_02 => device.votes,
-            // Release 0.1 counts the device as a missing disk, and all members must decide alike.
-            Some(_) => 0,
-            None => 0,
-        };
+        // A quorum device has votes, but no copy of the configuration, so they are subtracted.
+        let device = env.roster.settings().conf.quorum_options.device;
+        let device_votes = device.map_or(0, |device| device.votes);
         let node_votes = view.expected_votes.saturating_sub(device_votes);
 
         Electorate {
-            // In release 0.1, a view without a majority opens an era only if it has a single member.
-            minorities: is_release_02,
             era: view.ring,
             members: env.membership.active_members().collect(),
             quorate: view.quorate,

@@ -7,8 +7,6 @@
 //! - `disk.rs` tracks the local writes, and reports their results to the members.
 //! - [`reunion`] merges the replicas of partitions that meet again.
 //!
-//! While a member's release does not support eras, all members follow the simpler rule of that release instead.
-//!
 //! Terms:
 //!
 //! - The *replica* is this member's copy of the CIB.
@@ -38,7 +36,7 @@ use crm_core::cib::{Element, Version};
 use crm_core::model::status::StatusMut;
 use crm_messaging::group::{NodeId, RingId};
 
-use super::membership::{Capability, Membership};
+use super::membership::Membership;
 use super::outbox::Outbox;
 use super::roster::Roster;
 use super::{Durable, Now};
@@ -56,12 +54,6 @@ pub struct Env<'a> {
     pub now: Duration,
     pub roster: &'a Roster,
     pub membership: &'a Membership,
-}
-
-impl Env<'_> {
-    fn all_support(self, capability: Capability) -> bool {
-        self.membership.capabilities().all_support(capability)
-    }
 }
 
 /// Why a delivered commit was not applied.
@@ -83,7 +75,7 @@ pub struct Cib {
     /// This member's state in the commit rule.
     protocol: Member,
     disk: Disk,
-    /// The newest configuration that each member has on disk, for provisional commits and for the rule without eras.
+    /// The newest configuration that each member has on disk, for provisional commits.
     stored: BTreeMap<NodeId, Version>,
     /// Members that cannot write to their disks, with the error if they have reported it in this view.
     failed_disks: BTreeMap<NodeId, Option<String>>,
@@ -299,9 +291,7 @@ impl Cib {
         }
 
         let is_safe = waits_for_peer && self.protocol.may_confirm_from_memory();
-        // Members older than release 0.4 do not count confirmations from memory.
-        let is_understood = env.all_support(Capability::Release04);
-        let confirmed = (is_safe && is_understood).then_some(&self.replica);
+        let confirmed = is_safe.then_some(&self.replica);
         self.disk.report_failure(confirmed, out);
     }
 

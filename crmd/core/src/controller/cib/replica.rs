@@ -25,11 +25,10 @@ mod wire;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
 
-use crm_core::cib::schema::{Schema, stays_valid, validate};
+use crm_core::cib::schema::{stays_valid, validate};
 use crm_core::cib::{Element, Patch, Version, changed_objects, parse};
 use crm_core::edit::empty_configuration;
 use crm_core::model::properties::clock::COMMIT_TIME_FORMAT;
-use crm_core::model::properties::{older_name, written};
 use crm_core::model::status::{self, StatusMut, saved};
 use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
@@ -428,57 +427,15 @@ fn check_paths(patch: &Patch) -> Result<(), CommitError> {
     Ok(())
 }
 
-/// The schema that a document names. One that names none, an unknown one or no validation counts as the oldest.
-fn schema_of(cib: &Element) -> Schema {
-    match cib.attr("validate-with").and_then(Schema::named) {
-        None | Some(Schema::Unchecked) => Schema::OLDEST,
-        Some(schema) => schema,
-    }
-}
-
-/// Why a change cannot be proposed while a member runs an older release, which would refuse or misread it. Such a
-/// release knows neither the schemas of Pacemaker 3 nor the newer names of some cluster properties.
-pub(crate) fn too_new(before: &Element, new: &Element) -> Option<String> {
-    const PROBLEM: &str = "a member of the cluster has an older release, which does not know";
-
-    if Release::is_known_to_all(before) {
-        return None;
-    }
-
-    // Every release knows the schemas up to `SECOND`, the newest one of Pacemaker 2.
-    let schema = schema_of(new);
-    if schema > Schema::SECOND && schema > schema_of(before) {
-        return Some(format!("{PROBLEM} schema {schema}: upgrade that node first"));
-    }
-
-    let already_renamed = renamed_properties(before);
-    let older = renamed_properties(new).into_iter().find(|name| !already_renamed.contains(name))?;
-    Some(format!(
-        "{PROBLEM} the newer name of '{older}': use the older one until that node is upgraded"
-    ))
-}
-
-/// The older names of the properties that a document sets under their newer names.
-fn renamed_properties(cib: &Element) -> Vec<&'static str> {
-    written::pairs(cib).filter_map(|(name, _)| older_name(name)).collect()
-}
-
-/// `new` with the feature set (`crm_feature_set`) that the cluster accepts.
-///
-/// The feature set selects the scheduler's rules. `may_change` is false while a member runs an older release, and the
-/// current feature set then stays: that member would plan by other rules, and its upgrade would move resources.
-pub(crate) fn with_feature_set(before: &Element, mut new: Element, may_change: bool) -> Element {
+/// `new` with the feature set (`crm_feature_set`) that the cluster accepts. It selects the scheduler's rules.
+pub(crate) fn with_feature_set(before: &Element, mut new: Element) -> Element {
     let current = before.attr("crm_feature_set");
     let requested = new.attr("crm_feature_set");
     if current.is_none() && requested.is_none() {
         return new;
     }
 
-    let accepted = if may_change {
-        Release::feature_set_after(before, &new)
-    } else {
-        current.unwrap_or(FIRST_FEATURE_SET)
-    };
+    let accepted = Release::feature_set_after(before, &new);
     if requested != Some(accepted) {
         let accepted = accepted.to_owned();
         new.set_attr("crm_feature_set", accepted);
@@ -503,12 +460,6 @@ fn check_document(before: &Element, new: &Element) -> Result<(), CommitError> {
 
 /// A document that is valid in its schema must stay valid; an invalid one may be repaired in steps.
 fn check_schema(before: &Element, new: &Element) -> Result<(), CommitError> {
-    // A member of an older release cannot validate against the schemas of Pacemaker 3, which follow `SECOND`. All
-    // members must decide alike, so none validates such a document until that member is upgraded.
-    if schema_of(before) > Schema::SECOND && !Release::is_known_to_all(before) {
-        return Ok(());
-    }
-
     let violation = match validate(new) {
         Ok(violations) => violations.first().map(ToString::to_string),
         Err(name) => Some(format!("there is no schema '{name}'")),
@@ -671,7 +622,7 @@ mod tests {
             cib: a.cib().to_string(),
             chain: a.chain().0.to_vec().into(),
             links: a.links_to_wire(),
-            revisions: a.revisions().to_wire(usize::MAX),
+            revisions: a.revisions().to_wire(),
             ..peer::State::default()
         };
         let mut b = fresh();

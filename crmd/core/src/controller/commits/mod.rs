@@ -34,11 +34,10 @@ use std::time::Duration;
 
 use crm_api::proto::{AttributeUpdate, CommitRequest, commit_request};
 use crm_core::cib::schema::Schema;
-use crm_core::cib::{Element, Patch, Version, parse, remote};
+use crm_core::cib::{Element, Patch, Version, parse};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Commit;
 use crm_messaging::proto::peer::envelope::Body;
-use crm_rules::nodes::node_entries;
 
 use super::authority::{Acceptance, Edit};
 use super::cib::replica::{CommitError, Link, Replica};
@@ -362,8 +361,8 @@ impl Commits {
     }
 
     /// The warning for a CIB that approaches its size limit.
-    pub fn warning(&self, cx: &Context) -> Option<String> {
-        self.size.warning(cx)
+    pub fn warning(&self) -> Option<String> {
+        self.size.warning()
     }
 
     #[cfg(test)]
@@ -433,13 +432,6 @@ fn with_configuration(
         cib.set_attr("crm_feature_set", &request.feature_set);
     }
     Ok(cib)
-}
-
-/// The first remote node whose entry in the `nodes` section has the same ID as its connection resource. A release
-/// without remote nodes would reject that ID as a duplicate.
-fn remote_entry_with_connection_id(cib: &Element) -> Option<&str> {
-    let remote_entries = node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
-    remote_entries.filter_map(Element::id).find(|id| remote::connection(cib, id).is_some())
 }
 
 #[cfg(test)]

@@ -19,8 +19,6 @@ use crate::controller::context::Context;
 
 /// The largest CIB, status included.
 const MAX_CIB: usize = 256 << 20;
-/// The largest CIB while a member runs a release that can receive the state only as a single message of the ring.
-const MAX_CIB_MIXED: usize = 48 << 20;
 /// The largest patch of a commit: with its other fields it must fit a message of the ring.
 const MAX_PATCH: usize = 63 << 20;
 /// Changes up to this size are accepted until the CIB is an eighth above its limit, so that agents can still set
@@ -101,9 +99,8 @@ impl SizeLimit {
         self.measured_bytes() + self.delivered + self.in_flight + added
     }
 
-    fn limit(&self, cx: &Context) -> usize {
-        let default = if cx.membership.needs_single_message() { MAX_CIB_MIXED } else { MAX_CIB };
-        self.test_limit.unwrap_or(default)
+    fn limit(&self) -> usize {
+        self.test_limit.unwrap_or(MAX_CIB)
     }
 
     /// Counts the bytes of the CIB, unless that was done for this version.
@@ -144,7 +141,7 @@ impl SizeLimit {
             self.in_flight = 0;
         }
 
-        let limit = self.limit(cx);
+        let limit = self.limit();
         let allowed = if bytes <= SMALL_CHANGE { limit + limit / 8 } else { limit };
         if self.estimate_with(bytes) > allowed {
             // Many messages replace or delete something, so the estimate may be too high.
@@ -156,7 +153,7 @@ impl SizeLimit {
             return Err(format!(
                 "this change would make the CIB about {} MiB large, {}",
                 mebibytes(expected),
-                self.limit_and_remedy(cx)
+                self.limit_and_remedy()
             ));
         }
 
@@ -165,12 +162,10 @@ impl SizeLimit {
     }
 
     /// The common end of the refusal and the warning.
-    fn limit_and_remedy(&self, cx: &Context) -> String {
-        let condition =
-            if cx.membership.needs_single_message() { " until all nodes are upgraded" } else { "" };
+    fn limit_and_remedy(&self) -> String {
         format!(
-            "and the limit is {} MiB{condition}: delete large attributes or resources that are not needed",
-            mebibytes(self.limit(cx))
+            "and the limit is {} MiB: delete large attributes or resources that are not needed",
+            mebibytes(self.limit())
         )
     }
 
@@ -226,25 +221,25 @@ impl SizeLimit {
     }
 
     /// Whether the CIB exceeds three quarters of its limit, which causes a warning.
-    fn is_near_limit(&self, cx: &Context) -> bool {
-        self.measured_bytes() > self.limit(cx) / 4 * 3
+    fn is_near_limit(&self) -> bool {
+        self.measured_bytes() > self.limit() / 4 * 3
     }
 
     /// Measures a CIB that is being warned about, so that the warning ends when it has been made smaller.
     pub(super) fn recheck(&mut self, cx: &Context) {
         let may_have_changed = self.delivered > 0;
-        if may_have_changed && cx.now.mono >= self.recheck_at && self.is_near_limit(cx) {
+        if may_have_changed && cx.now.mono >= self.recheck_at && self.is_near_limit() {
             self.recheck_at = cx.now.mono + RECHECK_INTERVAL;
             self.measure(cx);
         }
     }
 
-    pub(super) fn warning(&self, cx: &Context) -> Option<String> {
-        if !self.is_near_limit(cx) {
+    pub(super) fn warning(&self) -> Option<String> {
+        if !self.is_near_limit() {
             return None;
         }
 
         let size = mebibytes(self.measured_bytes());
-        Some(format!("the CIB is {size} MiB large, {}", self.limit_and_remedy(cx)))
+        Some(format!("the CIB is {size} MiB large, {}", self.limit_and_remedy()))
     }
 }

@@ -25,14 +25,12 @@ use crm_messaging::proto::peer::{self, Commit};
 use crm_rules::nodes::node_entries;
 
 use super::{
-    Attempt, COMMIT_TIMEOUT, Commits, Intent, Pending, Stage, build, changed_document,
-    remote_entry_with_connection_id, remote_nodes,
+    Attempt, COMMIT_TIMEOUT, Commits, Intent, Pending, Stage, build, changed_document, remote_nodes,
 };
 use crate::controller::authority::{Acceptance, Edit};
-use crate::controller::cib::replica::{CommitError, Replica, too_new, with_feature_set};
+use crate::controller::cib::replica::{CommitError, Replica, with_feature_set};
 use crate::controller::context::Context;
 use crate::controller::events::Event;
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::roster::removed;
 use crate::controller::{Refusal, RequestId};
@@ -145,10 +143,7 @@ impl Commits {
         let is_pinned = request.base.is_some();
         let base = self.base(cx, is_pinned);
         let new = changed_document(base.cib(), &request).map_err(Refused::invalid)?;
-        // The feature set selects the scheduler's rules. A member older than release 0.3 would plan by other rules than
-        // the rest, so the feature set stays as it is until all are upgraded.
-        let may_change_feature_set = cx.all_support(Capability::Release03);
-        let new = with_feature_set(base.cib(), new, may_change_feature_set);
+        let new = with_feature_set(base.cib(), new);
         check_configuration(cx, base.cib(), &new)?;
 
         let metadata = metadata_of(&request, &new);
@@ -229,7 +224,6 @@ impl Commits {
         let client = attempt.client;
         let deadline = cx.now.mono + COMMIT_TIMEOUT;
 
-        check_remote_entries(cx, &new)?;
         cx.check_restarts(&edit).map_err(Refused::not_now)?;
         let acceptance = cx.accept(&edit).map_err(Refused::not_now)?;
         let is_provisional = acceptance == Acceptance::Provisional;
@@ -256,7 +250,7 @@ impl Commits {
 
         commit.request = out.next_request();
         commit.provisional = is_provisional;
-        commit.merge = may_merge(cx, &intent, &patch);
+        commit.merge = may_merge(&intent, &patch);
         if is_pinned {
             // It is based on the real replica instead of the tip, so the prediction is void.
             self.pipeline.clear();
@@ -275,24 +269,15 @@ impl Commits {
 }
 
 /// Whether a commit gets the `merge` flag, with which it is applied even if its base is no longer current.
-fn may_merge(cx: &Context, intent: &Intent, patch: &Patch) -> bool {
-    // A member that does not know the flag would reject the commit as stale, while the others apply it.
-    if !cx.all_support(Capability::MergedCommits) {
-        return false;
-    }
-
+fn may_merge(intent: &Intent, patch: &Patch) -> bool {
     // The absolute value of an attribute is right whatever others commit. The result of an increment is not.
     let sets_value = matches!(intent, Intent::Attribute(update) if update.delta.is_none());
     // A patch with several changes replaces more than that value.
     sets_value && patch.changes().len() == 1
 }
 
-/// Checks a change from `base` to `new` against the releases of the members and the state of the nodes.
+/// Checks a change from `base` to `new` against the state of the nodes.
 fn check_configuration(cx: &Context, base: &Element, new: &Element) -> Result<(), Refused> {
-    if let Some(why) = too_new(cx.document(), new) {
-        return Err(Refused::invalid(why));
-    }
-
     let members: Vec<String> = cx.nodes().keys().map(|node| cx.name_of(*node)).collect();
     if let Some(why) = remote_nodes::obstacle(base, new, &members) {
         return Err(Refused::invalid(why));
@@ -332,20 +317,6 @@ fn misnamed_node(
             )
         })
     })
-}
-
-/// Refuses a remote node whose entry has the ID of its connection, while a member runs a release without remote nodes.
-/// That member would reject the ID as a duplicate.
-fn check_remote_entries(cx: &Context, new: &Element) -> Result<(), Refused> {
-    if let Some(node) = remote_entry_with_connection_id(new)
-        && !cx.supports_remote_nodes()
-    {
-        return Err(Refused::invalid(format!(
-            "a member of the cluster has an older release, which does not accept the entry of the remote \
-             node {node}: upgrade that member first"
-        )));
-    }
-    Ok(())
 }
 
 /// The metadata of the commit for a request. Secrets that `new` declares are concealed in the command.

@@ -28,7 +28,7 @@ pub(super) fn pending(cx: &Context) -> impl Iterator<Item = (Host, &str, Operati
         .iter()
         .filter_map(|&node| Some((Host::Member(node), status::node_state(cib, node)?)));
     let remote_nodes = remote_state::all(cib)
-        .filter(|state| cx.supports_remote_nodes() && cx.holder_of(*state).is_some())
+        .filter(|state| cx.holder_of(*state).is_some())
         .map(|state| (Host::Remote(state.name().into()), state.node()));
 
     members.chain(remote_nodes).flat_map(|(node, state)| {

@@ -9,7 +9,6 @@ use crm_messaging::proto::peer::Load;
 use crm_messaging::proto::peer::envelope::Body;
 
 use crate::controller::context::Context;
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 
 /// The limit of a member that accepts any number of operations.
@@ -33,10 +32,8 @@ impl Loads {
             return;
         }
 
-        // Compatibility: a member from before `Capability::Eras` does not know the message.
-        let is_understood = cx.all_support(Capability::Eras);
         // `published` changes only when the message is delivered, so a later call sends one that cannot be sent now.
-        if is_understood && cx.is_in_sync() {
+        if cx.is_in_sync() {
             out.send(Body::Load(Load { operations }));
         }
     }

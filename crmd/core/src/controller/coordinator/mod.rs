@@ -44,7 +44,7 @@ use crm_messaging::proto::peer::{AttributeChange, HandOver, Load, Step};
 use super::Planned;
 use super::context::{Context, StatusWriter};
 use super::events::Change;
-use super::membership::{Capability, Exchange};
+use super::membership::Exchange;
 use super::outbox::Outbox;
 use super::requests::Asker;
 use active::Coordinator;
@@ -312,10 +312,6 @@ impl Coordination {
         }
         // The handover has been sent, and takes effect when it is delivered.
         if self.handed_over_in == Some(cx.ring()) {
-            return;
-        }
-        // Compatibility: a member from before `Capability::Eras` would ignore the message.
-        if !cx.all_support(Capability::Eras) {
             return;
         }
 

@@ -21,7 +21,6 @@ use super::input::pending;
 use crate::controller::cib::calls::Host;
 use crate::controller::cib::configuration::DEFAULT_TIMEOUT_MS;
 use crate::controller::context::Context;
-use crate::controller::membership::Capability;
 use crate::controller::operations;
 use crate::controller::outbox::Outbox;
 
@@ -116,14 +115,8 @@ pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbo
     );
 
     let is_stop_on_member = operation_name == "stop" && matches!(node, Host::Member(_));
-    // Compatibility: members before release 0.4 do not understand `stop_key`. With one of them in the cluster, a stop
-    // is abandoned like any other operation.
-    let can_record_failed_stop = cx.all_support(Capability::Release04);
 
-    if is_stop_on_member
-        && can_record_failed_stop
-        && let Some(key) = operation.transition_key()
-    {
+    if is_stop_on_member && let Some(key) = operation.transition_key() {
         // `stop_key` records the pending stop as timed out.
         out.send(Body::Failure(Failure {
             resource: resource.into(),

@@ -23,11 +23,6 @@ pub(super) fn node_of<'a>(cx: &Context, action: &'a Action) -> Option<&'a str> {
 
 /// Executes an [`ANNOUNCE`] action: broadcasts that its guest is fenced, and which nodes enter or leave maintenance.
 pub(super) fn announce(cx: &Context, action: &Action, out: &mut Outbox) {
-    // A member from before remote nodes does not know the message.
-    if !cx.supports_remote_nodes() {
-        return;
-    }
-
     // Only the announcement of a fencing has a node.
     if let Some(guest) = node_of(cx, action) {
         send_change(cx, guest, Kind::GuestFenced, out);

@@ -19,7 +19,7 @@ use super::{Fact, Migration, edit, edit_in_memory};
 use crate::controller::cib::calls::{self, Host};
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::Event;
-use crate::controller::membership::{self, Occupancy, agreed_standing, has_outlived_lease};
+use crate::controller::membership::{Occupancy, has_outlived_lease, occupancy};
 use crate::controller::outbox::Outbox;
 
 /// The migrations in progress.
@@ -47,12 +47,12 @@ pub fn confirming_member(cx: &Context, order: &Order) -> Option<NodeId> {
         Host::Remote(name) => cx.holder_of_node(&name)?,
     };
     let is_needed = member.0 != order.node && !calls::is_connection(order.agent.as_ref());
-    (is_needed && cx.membership.is_active(member) && super::are_kept(cx)).then_some(member)
+    (is_needed && cx.membership.is_active(member)).then_some(member)
 }
 
 /// An order for `source` has been recorded.
 pub fn on_order(cx: &mut StatusWriter<'_>, source: &Host, order: &Order, out: &mut Outbox) {
-    let Some(target) = target_of(cx, order).filter(|_| super::are_kept(cx)) else { return };
+    let Some(target) = target_of(cx, order) else { return };
     // The scheduler would take that of an earlier migration for the end of this one.
     cx.update(|status| status.forget_operations(&target, &order.resource, is_arrival));
     // Only its `migrate_from` moves a connection.
@@ -98,7 +98,7 @@ pub fn on_stopped(cx: &mut StatusWriter<'_>, node: &Host, resource: &str) {
     let recorded = history::resource(cx.document(), node, resource);
     let over = recorded.into_iter().flat_map(ResourceHistory::operations).filter(is_over);
     let over: Vec<String> = over.map(|op| op.id().to_string()).collect();
-    if !over.is_empty() && super::are_kept(cx) {
+    if !over.is_empty() {
         let is_selected = |op: Operation<'_>| over.iter().any(|id| id == op.id());
         cx.change(|status| status.forget_operations(node, resource, is_selected));
     }
@@ -201,7 +201,8 @@ fn next_step(cx: &Context, migration: &Migration) -> Step {
     // A source that has left with the resource unmanaged still has the history from before.
     let is_gone = || on_source.is_some_and(|history| !history.is_active()) || is_down(cx, source);
     // A target in maintenance keeps its resources when it goes offline, and returns with the history from before.
-    let may_keep_it = matches!(target, Host::Member(node) if membership::occupancy(cx, *node) == Occupancy::MayRun);
+    let may_keep_it =
+        matches!(target, Host::Member(node) if occupancy(cx, *node) == Occupancy::MayRun);
     if on_target.is_some_and(|history| history.operations().any(is_arrival)) || is_deleted() {
         Step::End
     } else if on_target.is_some_and(ResourceHistory::is_busy) || !(*has_left_source || is_gone()) {
@@ -231,7 +232,7 @@ fn is_arrival(op: Operation<'_>) -> bool {
 /// Whether a node runs nothing: it has stopped or was fenced, or without fencing, it has been given up.
 fn is_down(cx: &Context, node: &Host) -> bool {
     match node {
-        Host::Member(node) => match agreed_standing(cx, *node, membership::Capability::Release04) {
+        Host::Member(node) => match cx.standing(*node) {
             Some(Standing::Left | Standing::Fenced) => true,
             Some(Standing::Lost) => !cx.is_fencing_enabled() && has_outlived_lease(cx, *node),
             Some(_) => false,

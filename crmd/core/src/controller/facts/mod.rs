@@ -1,7 +1,7 @@
 //! Maintains the [facts](crm_core::model::status::facts) that safety depends on and that no probe can rebuild.
 //!
 //! The section belongs to no node's state, so neither a new daemon nor a cleanup erases it. Like the holds, it is kept on
-//! every member's disk. Clients do not see it. It is empty while a member runs release 0.2, which would not update it.
+//! every member's disk. Clients do not see it.
 
 pub mod migrations;
 pub mod nodes;
@@ -14,8 +14,7 @@ use crm_core::model::status::facts;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
-use super::context::{Context, StatusWriter};
-use super::membership::Capability;
+use super::context::StatusWriter;
 use super::outbox::Outbox;
 
 pub type Fact = facts::Fact<NodeId>;
@@ -24,10 +23,6 @@ pub type Migration = facts::Migration<NodeId>;
 /// The facts in a document.
 pub fn all(cib: &Element) -> impl Iterator<Item = Fact> {
     facts::all(cib)
-}
-
-fn are_kept(cx: &Context) -> bool {
-    cx.all_support(Capability::Release03)
 }
 
 /// Changes the facts, and writes them to disk if they differ afterwards.
@@ -42,23 +37,12 @@ fn edit(cx: &mut StatusWriter<'_>, out: &mut Outbox, change: impl FnOnce(&mut Ve
 fn edit_in_memory(cx: &mut StatusWriter<'_>, change: impl FnOnce(&mut Vec<Fact>)) -> bool {
     let before: Vec<Fact> = all(cx.document()).collect();
     let mut after = before.clone();
-    match are_kept(cx) {
-        true => change(&mut after),
-        false => after.clear(),
-    }
-    if !cx.all_support(Capability::Release05) {
-        after.retain(|fact| !matches!(fact, Fact::Promoted { .. }));
-    }
+    change(&mut after);
     if after == before {
         return false;
     }
     cx.change(|status| status.set_facts(&after));
     true
-}
-
-/// The members have announced their releases. An older one must not receive facts, which it would let go stale.
-pub fn on_releases_known(cx: &mut StatusWriter<'_>) {
-    edit_in_memory(cx, |_| {});
 }
 
 /// The members have exchanged their state.

@@ -14,7 +14,7 @@ use crate::controller::Listing;
 use crate::controller::cib::configuration;
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::FencedNode;
-use crate::controller::membership::{Capability, Occupancy, agreed_standing, occupancy};
+use crate::controller::membership::{Occupancy, occupancy};
 use crate::controller::outbox::Outbox;
 use crate::controller::roster::removed::in_status;
 use crate::controller::wire::ring_from_wire;
@@ -58,12 +58,12 @@ pub fn forgotten(cx: &Context, hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<Nod
     let current = hellos.values().filter(|hello| Some(era(hello)) == latest);
     let memories: Vec<Memory> = current.filter_map(|hello| Memory::parse(&hello.memory)).collect();
     let facts = all(cx.document()).chain(memories.iter().flat_map(Memory::facts));
-    let is_unseen = |node| agreed_standing(cx, node, Capability::Release04).is_none();
+    let is_unseen = |node| cx.standing(node).is_none();
     let forgotten = |fact| match fact {
         Fact::Removed { node, name } if is_unseen(node) => Some((node, name)),
         _ => None,
     };
-    facts.filter(|_| super::are_kept(cx)).filter_map(forgotten).collect()
+    facts.filter_map(forgotten).collect()
 }
 
 /// Gives those nodes the state of members. The view then shows them as lost, unless they are present.
@@ -94,7 +94,6 @@ pub fn on_view(cx: &mut StatusWriter<'_>, left: &[NodeId], out: &mut Outbox) {
         _ => false,
     };
     let obsolete: Vec<Fact> = all(cib).filter(is_obsolete).collect();
-    // The links may be older than the upgrade of the last member.
     let accepted: Vec<_> = remote_state::all(cib).filter_map(accepted_timeout).collect();
     let departed = left.iter().filter(|node| configuration::has_entry(cib, **node));
     let departed: Vec<Fact> = departed.map(|&node| Fact::Departed { node }).collect();

@@ -10,7 +10,6 @@ use crm_messaging::group::NodeId;
 use super::{Fact, all, edit};
 use crate::controller::cib::configuration;
 use crate::controller::context::StatusWriter;
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 
 /// Whether a node has a promoted instance of a clone.
@@ -43,7 +42,7 @@ pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
         return;
     }
     // A partition without quorum demotes its instances before another one promotes any.
-    if !cx.all_support(Capability::Release05) || !(cx.has_quorum() || cx.ignores_quorum()) {
+    if !cx.has_quorum() && !cx.ignores_quorum() {
         return;
     }
 

@@ -17,7 +17,6 @@ use crm_rules::nodes::node_entries;
 use super::records::{OPERATOR, new_record};
 use super::{Fencing, log};
 use crate::controller::context::Context;
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::requests::{Asker, answer};
 use crate::controller::roster::removed::find_node;
@@ -207,8 +206,6 @@ fn find_target(cx: &Context, ask: &AskFence) -> Result<Target, String> {
 
 /// Whether a name that matches no node exactly can only mean a host outside the cluster. Devices ignore case, so a
 /// node's name in another case would take that node down without a record.
-///
-/// All members must run release 0.3 or later, because older ones do not record the fencing of such a host.
 fn may_fence_as_other_host(cx: &Context, name: &str) -> bool {
     let cib = cx.document();
     let listed = cx.nodes().values().map(String::as_str);
@@ -216,9 +213,7 @@ fn may_fence_as_other_host(cx: &Context, name: &str) -> bool {
     let in_status = status::node_states(cib).filter_map(NodeState::name);
     let mut node_names = listed.chain(configured).chain(in_status);
 
-    is_host_name(name)
-        && cx.all_support(Capability::Release03)
-        && !node_names.any(|node| node.eq_ignore_ascii_case(name))
+    is_host_name(name) && !node_names.any(|node| node.eq_ignore_ascii_case(name))
 }
 
 fn is_host_name(name: &str) -> bool {

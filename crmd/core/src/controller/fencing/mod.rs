@@ -50,7 +50,6 @@ use crm_messaging::proto::peer::remote_change::Kind;
 use crm_messaging::proto::peer::{FencingUnderWay, Hello, RemoteChange};
 
 use super::context::Context;
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::requests::{Asker, answer};
 use super::watchdogs::Watchdogs;
@@ -309,13 +308,7 @@ impl Fencing {
 
     /// A member has announced a change of a remote node. A node can be connected while it is being fenced: by a member
     /// that has joined since the order, or by a connection attempt that began before the order.
-    pub fn on_remote_change(&mut self, cx: &Context, change: &RemoteChange) {
-        // Compatibility: a member before release 0.4 ignores a record's `returned` for a remote node, and would mark
-        // the node as off while the others do not.
-        if !cx.all_support(Capability::Release04) {
-            return;
-        }
-
+    pub fn on_remote_change(&mut self, change: &RemoteChange) {
         // The record of the fencing will state that the node has returned, so that it does not count as off.
         if matches!(change.kind(), Kind::Connected | Kind::Moved) {
             self.orders.note_connection(&change.node);

@@ -253,15 +253,12 @@ impl Orders {
         let kind = order.agent.as_ref().map_or("", |agent| &agent.kind);
         let is_being_unfenced =
             self.0.values().any(|other| other.target == order.target && other.purpose == "on");
-        // Compatibility: an older coordinator sends neither the purpose nor the client.
-        let purpose = if order.purpose.is_empty() { &order.action } else { &order.purpose };
-        let client = if order.client.is_empty() { "human" } else { &order.client };
 
         let tracked = Order {
             id: format!("{}.{}.{}", ring.seq, ring.representative, order.job),
             target: order.target.clone(),
-            purpose: purpose.clone(),
-            client: client.to_string(),
+            purpose: order.purpose.clone(),
+            client: order.client.clone(),
             action: order.action.clone(),
             device: order.device.clone(),
             executor: NodeId(order.executor),

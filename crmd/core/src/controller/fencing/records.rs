@@ -28,7 +28,6 @@ use crate::controller::Effect;
 use crate::controller::cib::calls::Host;
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::{Event, FencedNode};
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::roster::removed::find_node;
 use crate::controller::wire::ring_from_wire;
@@ -86,10 +85,6 @@ fn write_other_host(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
     if !fenced.success {
         return Recorded::UnknownNode;
     }
-    // Compatibility: members before release 0.3 record nothing for such a host, and all must write the same status.
-    if !cx.all_support(Capability::Release03) {
-        return Recorded::UnknownNode;
-    }
 
     if !is_recorded(cx.document(), &fenced.order) {
         cx.update(|status| status.record_fencing(attempt(fenced)));
@@ -135,11 +130,6 @@ fn is_member_or_returned(cx: &Context, fenced: &Fenced, node: NodeId) -> bool {
 /// Whether a record leaves the node's fence error as it is. Any other record sets the error on failure, and clears it
 /// on success.
 fn keeps_fence_error(cx: &Context, fenced: &Fenced, node: NodeId) -> bool {
-    // Compatibility: in release 0.1, every record replaces the error, and all members must write the same status.
-    if !cx.all_support(Capability::Release02) {
-        return false;
-    }
-
     // Unfencing an absent node does not show that it can be fenced.
     let is_unfenced = fenced.success && fenced.action == "on";
     is_unfenced && !is_member_or_returned(cx, fenced, node)
@@ -153,8 +143,7 @@ fn write_member(
     node: NodeId,
     name: String,
 ) -> Recorded {
-    // Compatibility: members without `Eras` do not keep the IDs of orders, and could not recognize a duplicate.
-    if cx.all_support(Capability::Eras) && is_recorded(cx.document(), &fenced.order) {
+    if is_recorded(cx.document(), &fenced.order) {
         return Recorded::Duplicate;
     }
 
@@ -247,18 +236,16 @@ fn relies_on_self_reset(cx: &Context, device_id: &str) -> bool {
 }
 
 /// The failure that replaces the success of a client's fencing, if the device cannot have reset its target. This is
-/// the SBD exception of invariant R3 (only a confirmed fencing counts). All of these must hold:
+/// the SBD exception of invariant R3 (only a confirmed fencing counts). Both of these must hold:
 ///
 /// - The target is absent. The device relies on its watchdog, which the target has disarmed by stopping cleanly.
 /// - The target has *holds*: resources that it has left running while it is offline ([`status::holds`]).
-/// - All members run release 0.3 or later, so that all of them replace the record.
 ///
 /// A plan's fencing keeps its success, because plans respect the holds and do not start those resources elsewhere.
 pub fn as_ineffective(cx: &Context, fenced: &Fenced) -> Option<Fenced> {
     let (node, name) = find_node(cx, &fenced.target)?;
     let is_ineffective = attempt(fenced).has_fenced()
         && fenced.client != SCHEDULER
-        && cx.all_support(Capability::Release03)
         && !cx.is_member(node)
         && may_outlive_fencing(cx, node, &fenced.device)
         && status::holds::on_member(cx.document(), node).next().is_some();

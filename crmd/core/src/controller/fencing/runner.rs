@@ -49,7 +49,6 @@ use super::power::ReportedOff;
 use super::round::Failure;
 use crate::controller::context::Context;
 use crate::controller::events::{Change, Event};
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::watchdogs::Watchdogs;
 
@@ -73,10 +72,7 @@ fn success_record(cx: &Context, job: &Job, orders: &Orders, order: &Order) -> Fe
         record.unnoticed_in = None;
     }
 
-    // Compatibility: members without `Eras` do not keep the ID of the order.
-    if cx.all_support(Capability::Eras) {
-        record.order = order.id.clone();
-    }
+    record.order = order.id.clone();
     record
 }
 

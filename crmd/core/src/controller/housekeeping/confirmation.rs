@@ -10,7 +10,6 @@ use crm_messaging::proto::peer::{Commit, Link};
 
 use crate::controller::commits::by_cluster;
 use crate::controller::context::Context;
-use crate::controller::membership::Capability;
 use crate::revisions::{name, version_of};
 
 /// The shortest and the longest confirmation timeout, in seconds.
@@ -36,13 +35,6 @@ pub fn check_confirmation(cx: &Context, request: &CommitRequest) -> Result<(), S
     }
     if !CONFIRMATION_TIMEOUT_S.contains(&request.trial_s) {
         return Err("the confirmation timeout must be between 5 seconds and 7 days".into());
-    }
-    if !cx.all_support(Capability::Eras) {
-        return Err(
-            "a node of an older release is in the cluster, and would not roll the commit back: upgrade it \
-             first, or commit without 'confirmed'"
-                .into(),
-        );
     }
     match unconfirmed.next() {
         None => Ok(()),

@@ -7,7 +7,6 @@ use crm_core::model::status::history::{self, ResourceHistory};
 use crm_core::model::status::{self, NodeState};
 
 use crate::controller::context::StatusWriter;
-use crate::controller::membership::Capability;
 
 /// The resources whose requests can be removed. An idle cluster has stopped all that it can.
 pub(super) fn due(cib: &Element, is_idle: bool) -> Vec<&str> {
@@ -49,9 +48,7 @@ pub fn forget_abandoned(cx: &mut StatusWriter<'_>) {
 
 fn mark(cx: &mut StatusWriter<'_>, abandons: bool) {
     let abandoned = abandons && !restart::pending_in(cx.document()).is_empty();
-    if abandoned != status::are_restarts_abandoned(cx.document())
-        && cx.all_support(Capability::Release03)
-    {
+    if abandoned != status::are_restarts_abandoned(cx.document()) {
         cx.update(|status| status.set_restarts_abandoned(abandoned));
     }
 }

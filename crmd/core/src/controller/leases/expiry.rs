@@ -31,7 +31,6 @@ use crm_rules::leases::{MARGIN, holds_in_force};
 use super::holds;
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::FencedNode;
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 
 /// Added to the lease of a member whose daemon hangs, instead of [`MARGIN`]: its supervisor has to kill it first.
@@ -253,22 +252,15 @@ fn may_lease_expire(cx: &Context, node: NodeId, name: &str) -> bool {
 }
 
 fn mark_lost(cx: &mut StatusWriter<'_>, node: NodeId, name: &str, out: &mut Outbox) {
-    // Compatibility: all members must write the same status, and release 0.1 neither erases the history nor knows
-    // holds. Both are true unless such a member is present.
-    let all_erase_history = cx.all_support(Capability::UniformStatus);
-    let all_know_holds = cx.all_support(Capability::Release02);
-
     // With fencing, the node is fenced next, which ends whatever it has failed to stop.
     let needs_holds = cx.relies_on_leases();
     cx.update(|status| {
         status.set_standing(node, name, Standing::Lost);
-        if needs_holds && all_know_holds {
+        if needs_holds {
             holds::hold_failed_stops(status, node);
         }
-        if all_erase_history {
-            // If the node returns with a daemon that hangs, its old history must not count beside the new copies.
-            status.node(node, name).erase_history();
-        }
+        // If the node returns with a daemon that hangs, its old history must not count beside the new copies.
+        status.node(node, name).erase_history();
     });
 
     // Holds have to survive a restart of all daemons, so they are written to disk.
@@ -319,11 +311,6 @@ fn fencing_result(cx: &Context, node: NodeId, target: &FencedNode) -> FencingRes
 
 /// Removes the entry with a node's lease and holds.
 fn release_holds(cx: &mut StatusWriter<'_>, node: NodeId, out: &mut Outbox) {
-    // Compatibility: release 0.1 has no holds, and all members must write the same status.
-    if !cx.all_support(Capability::Release02) {
-        return;
-    }
-
     let is_changed = cx.update(|status| holds::put(status, node, None));
     if is_changed {
         cx.persist(out);
@@ -340,10 +327,6 @@ pub fn clean_up_holds(
     // The cleanups that the cluster makes by itself have no request number.
     let is_automatic = forget.request == 0;
     if is_automatic {
-        return cleaned;
-    }
-    // Compatibility: release 0.1 has no holds.
-    if !cx.all_support(Capability::Release02) {
         return cleaned;
     }
 

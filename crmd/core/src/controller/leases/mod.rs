@@ -35,7 +35,6 @@ use super::context::{Context, StatusWriter};
 use super::events::{Event, ResourceEvent};
 use super::execution::{Execution, StopPolicy};
 use super::lifecycle::Lifecycle;
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{Effect, Saved};
 use crate::stops::{Sequence, StopRules};
@@ -114,7 +113,7 @@ impl Leases {
     pub fn restore_stop_rules(&mut self, saved: Option<&Saved>, execution: &Execution) {
         match saved.and_then(|saved| StopRules::parse(&saved.text)) {
             Some(rules) => self.terms.restore(rules),
-            // Nothing was saved, as by an older release. Adopting a resource exempts it at once if it is unmanaged.
+            // Nothing was saved. Adopting a resource exempts it at once if it is unmanaged.
             None => {
                 for resource in execution.running().keys() {
                     self.terms.adopt(resource);
@@ -415,7 +414,7 @@ impl Leases {
 }
 
 /// Whether other nodes start the resources of this one after its lease, without an operator's confirmation.
-fn is_recovered_after_lease(cx: &Context) -> bool {
+pub fn is_recovered_after_lease(cx: &Context) -> bool {
     cx.relies_on_leases() && !cx.needs_confirmation() && cx.nodes().len() > 1
 }
 
@@ -456,10 +455,6 @@ fn on_exit(cx: &Context, lifecycle: &Lifecycle) -> OnExit {
 
     // Any other exit, such as a crash, is unannounced. Without quorum, the resources have to stop anyway.
     if !cx.has_quorum() {
-        return OnExit::Stop;
-    }
-    // Compatibility: a coordinator older than release 0.3 begins the lease as soon as it excludes a node.
-    if !cx.all_support(Capability::Release03) {
         return OnExit::Stop;
     }
     // The others begin the lease only after this node's failure timeout, which gives the next daemon time to start.

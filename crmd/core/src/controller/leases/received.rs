@@ -11,7 +11,6 @@ use crm_messaging::proto::peer::LeaseTerms;
 
 use super::holds;
 use crate::controller::context::{Context, StatusWriter};
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::receipts;
 
@@ -36,11 +35,6 @@ impl Unconfirmed {
         message: &LeaseTerms,
         out: &mut Outbox,
     ) {
-        // Release 0.1 does not know terms, and all members must write the same status.
-        if !cx.all_support(Capability::Release02) {
-            return;
-        }
-
         // A member may set only its own entry. Any other terms, such as empty ones, remove that entry.
         let entry = Lease::parse(&message.terms).filter(|entry| entry.member() == Some(from.0));
         let is_changed = cx.update(|status| holds::put(status, from, entry));

@@ -43,7 +43,6 @@ use crate::controller::cib::replica::Chain;
 use crate::controller::context::Context;
 use crate::controller::execution::Execution;
 use crate::controller::lifecycle::Lifecycle;
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::receipts::Receipts;
 use crate::stops::{self, StopRules};
@@ -317,8 +316,7 @@ impl TermsState {
 
     /// Concludes the open offer, and makes a new one if the terms or the exemptions are not as they should be.
     fn publish(&mut self, cx: &Context, lifecycle: &Lifecycle, out: &mut Outbox) {
-        let all_know_terms = cx.all_support(Capability::Release02);
-        let can_publish = cx.is_in_sync() && cx.has_quorum() && all_know_terms;
+        let can_publish = cx.is_in_sync() && cx.has_quorum();
 
         // Receipts count only in the ring of their offer. A dropped offer is made again below.
         if let Some(offer) = &self.offer

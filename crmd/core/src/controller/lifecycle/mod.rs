@@ -157,7 +157,7 @@ impl Lifecycle {
         }
         self.restart_timeout = Some(timeout);
         out.log("membership", "", "", "restart requested".into());
-        if cx.is_in_sync() {
+        if cx.is_in_sync() || cx.membership.is_refusing() {
             self.announce_restart(out);
         } else if cx.membership.is_self_excluded()
             // A node that has none of its addresses has no view, and nobody to announce anything to.
@@ -230,13 +230,17 @@ impl Lifecycle {
         if self.is_stopping() && !self.has_ended() && cx.membership.is_self_excluded() && is_idle {
             out.raise(Event::ReadyToLeave);
         }
+
+        // After a refusal, this member is not readmitted, so it could never announce its restart.
+        let is_final = cx.membership.is_self_excluded() && cx.membership.has_refused_member();
+        if is_final && self.restart_timeout.is_some() && !self.has_ended() {
+            out.raise(Event::ReadyToLeave);
+        }
     }
 
-    /// Members that would not know of this restart after their own. The release before eras is not waited for, because
-    /// it neither stores nor confirms it.
+    /// Members that would not know of this restart after their own. One that has not synchronized is not waited for.
     fn not_stored_by<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = &'a NodeId> {
-        let can_store =
-            |node: NodeId| node != cx.local() && cx.membership.capabilities().stores_restarts(node);
+        let can_store = |node: NodeId| node != cx.local() && cx.membership.peers().contains(node);
         cx.members().difference(&self.stored_by).filter(move |node| can_store(**node))
     }
 
@@ -292,10 +296,7 @@ impl Lifecycle {
 /// are fenced, it counts as unknown.
 pub fn recall_restarts(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
     let hellos = &exchange.hellos;
-    // A member from before eras would not do the same.
-    if exchange.holders().any(|hello| hello.last_quorate > 0)
-        || hellos.values().any(|hello| hello.copy.is_none())
-    {
+    if exchange.holders().any(|hello| hello.last_quorate > 0) {
         return;
     }
     let absent: Vec<NodeId> =

@@ -10,7 +10,7 @@ use crm_core::scheduler::model::DAEMON_FEATURE_SET;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Hello, Position};
 
-use super::capabilities;
+use super::peers;
 use crate::controller::cib::replica::mark_to_wire;
 use crate::controller::cib::xml_length;
 use crate::controller::context::Context;
@@ -51,7 +51,8 @@ pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
     let replica = cx.replica();
 
     let away = restarting_node_states(cx);
-    let position = if introduction.is_fresh { None } else { membership.position() };
+    let position =
+        if introduction.is_fresh { None } else { membership.reported_position(cx.local()) };
     let node_list_id = cx.roster.newest().id;
 
     Hello {
@@ -70,7 +71,7 @@ pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
         daemon_version: settings.version.clone(),
         leaving: introduction.is_exiting,
         restarts: Some(introduction.is_restarting),
-        // This release supports `Capability::MergedCommits`.
+        // Release 0.5 merges commits only if every member sets this.
         merges: true,
         feature_set: DAEMON_FEATURE_SET.into(),
         // The mark ranks this replica against the others: it has its latest era (Raft's term) and newest
@@ -83,7 +84,7 @@ pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
         without: membership.silent_members().iter().map(|node| node.0).collect(),
         list_ring: node_list_id.ring,
         list_step: node_list_id.step,
-        feature_level: capabilities::LEVEL,
+        feature_level: peers::LEVEL,
         // Whether this node's configuration is known to be the newest.
         current: Some(cx.authority.is_current()),
         // Despite its name, this field has the absent nodes that cannot have newer commits.

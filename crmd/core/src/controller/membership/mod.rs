@@ -7,8 +7,7 @@
 //! - A member is *in sync* if it has the same replica of the CIB as the others, and applies messages on delivery.
 //! - A *position* is a ring and the number of messages applied in it. Equal positions mean equal replicas.
 //! - An *excluded* member is in the view, but the others continue without it and ignore its messages. Either it is
-//!   *silent* (it has not synchronized in time), or the state is too large to transfer to it, or its history has
-//!   *forked* (it has commits that the others lack, and that an older release cannot merge).
+//!   *silent* (it has not synchronized in time), or the state is too large to transfer to it.
 //! - An *active* member is one that is not excluded.
 //!
 //! [`view_change`](super::view_change) drives this component. For each view it calls:
@@ -18,12 +17,12 @@
 //!    members report their positions in a `Hello` and *exchange* their state. Both paths yield an [`Agreement`].
 //! 3. [`Membership::enter_sync`], with the coordinator of that agreement.
 
-mod capabilities;
 mod hello;
 mod log;
 mod node_states;
 mod occupancy;
-mod older_releases;
+mod peers;
+mod refusal;
 mod resolution;
 mod silence;
 mod sync;
@@ -42,11 +41,14 @@ use crm_messaging::proto::peer::envelope::Body;
 use super::cib::Cib;
 use super::outbox::Outbox;
 use super::roster::Roster;
-pub use capabilities::{Capabilities, Capability};
 pub use hello::{Introduction, fits_hello, hello};
 pub use log::{log_view, loss};
 pub use node_states::{merge_node_states, write_node_states};
-pub use occupancy::{Occupancy, agreed_standing, has_outlived_lease, occupancy};
+pub use occupancy::{Occupancy, has_outlived_lease, occupancy};
+#[cfg(test)]
+pub use peers::LEVEL;
+pub use peers::Peers;
+pub use refusal::refusals;
 pub use resolution::claims;
 pub use sync::{Branch, Exchange};
 #[cfg(test)]
@@ -77,8 +79,11 @@ enum Phase {
     /// The replicas differ. This member waits for the winning replica, and for the node states of those that adopt it.
     Exchange(Box<Exchange>),
     InSync,
-    /// The others continue without this member: it was silent, it cannot receive the state, or an older release cannot
-    /// merge its commits.
+    /// A member's release is too old, so this one does not synchronize. See [`refusal`].
+    Refusing {
+        next_part_at: Duration,
+    },
+    /// The others continue without this member: it was silent, or it cannot receive the state.
     Excluded,
 }
 
@@ -112,8 +117,6 @@ pub struct Agreement {
     left: BTreeSet<NodeId>,
     /// Nodes that have not restarted yet, if they have announced a restart. It is read for no other node.
     not_yet_restarted: BTreeSet<NodeId>,
-    /// Members with a forked history whose daemon has had quorum, so that they may run resources.
-    active_forks: BTreeSet<NodeId>,
 }
 
 /// The current view, and how far this member has synchronized with it.
@@ -136,7 +139,7 @@ pub struct Membership {
     left: BTreeSet<NodeId>,
     /// Absent nodes that the ring may have dropped before their failure timeout, and when that timeout expires.
     timeouts: BTreeMap<NodeId, Duration>,
-    capabilities: Capabilities,
+    peers: Peers,
     silence: silence::Silence,
     transfer: transfer::Transfer,
 }
@@ -185,11 +188,6 @@ impl Membership {
         self.transfer.has_failed_transfer(node)
     }
 
-    /// Whether some member runs release 0.1, which can receive the state only as a single message.
-    pub fn needs_single_message(&self) -> bool {
-        self.transfer.needs_single_message(&self.capabilities)
-    }
-
     pub fn is_starting(&self) -> bool {
         matches!(self.phase, Phase::Starting)
     }
@@ -198,12 +196,18 @@ impl Membership {
         matches!(self.phase, Phase::InSync)
     }
 
+    /// Whether this daemon has ever been in sync.
+    pub fn has_synchronized(&self) -> bool {
+        self.position.is_some()
+    }
+
     /// Whether the other members continue without this one.
     pub fn is_self_excluded(&self) -> bool {
         matches!(self.phase, Phase::Excluded)
     }
 
     /// The ring in which this member was last in sync, and the count of messages applied since.
+    #[cfg(test)]
     pub fn position(&self) -> Option<(RingId, u64)> {
         self.position
     }
@@ -240,13 +244,16 @@ impl Membership {
         })
     }
 
-    pub fn capabilities(&self) -> &Capabilities {
-        &self.capabilities
+    pub fn peers(&self) -> &Peers {
+        &self.peers
     }
 
-    /// When [`Self::check_timeout`] is due.
+    /// When [`Self::check_timeout`] or [`Self::keep_others_waiting`] is due.
     pub fn wake_at(&self) -> Option<Duration> {
-        self.silence.deadline
+        match self.phase {
+            Phase::Refusing { next_part_at } => Some(next_part_at),
+            _ => self.silence.deadline,
+        }
     }
 
     /// The rest of an absent node's failure timeout. Until it expires, that node may still consider itself a member.
@@ -274,7 +281,9 @@ impl Membership {
             Phase::Excluded if view.members.is_subset(&self.excluded) => Next::Synchronize,
             Phase::Excluded => Next::StayExcluded,
             // This is the first view, or it interrupts a synchronization, which starts again.
-            Phase::Starting | Phase::Hellos(_) | Phase::Exchange(_) => Next::Synchronize,
+            Phase::Starting | Phase::Hellos(_) | Phase::Exchange(_) | Phase::Refusing { .. } => {
+                Next::Synchronize
+            }
         }
     }
 
@@ -295,14 +304,16 @@ impl Membership {
             _ if self.position.is_none() => Vec::new(),
             // The view interrupts a synchronization. The messages are applied to the replica that this member has, so
             // that the position in its next `Hello` includes them.
-            Phase::Starting | Phase::Hellos(_) | Phase::Exchange(_) => queued,
+            Phase::Starting | Phase::Hellos(_) | Phase::Exchange(_) | Phase::Refusing { .. } => {
+                queued
+            }
         }
     }
 
     /// Cancels all transfers, and forgets the releases of the nodes that are not in the next view.
     pub fn drop_departed(&mut self, next: &View) {
         self.transfer.cancel_all();
-        self.capabilities.mark_departed(&next.members);
+        self.peers.mark_departed(&next.members);
     }
 
     pub fn install(&mut self, view: View) {
@@ -324,7 +335,6 @@ impl Membership {
             left: std::mem::take(&mut self.left),
             // A restarted daemon would have had to join, so this is true of every node.
             not_yet_restarted: env.roster.settings().nodes.keys().copied().collect(),
-            active_forks: BTreeSet::new(),
         }
     }
 
@@ -361,7 +371,6 @@ impl Membership {
             self.last_quorate = view.ring.seq;
         }
 
-        self.capabilities.enter_sync(view.members.difference(&self.silence.nodes));
         self.phase = Phase::InSync;
     }
 
@@ -391,11 +400,10 @@ impl Membership {
     /// Gives this member, which has missed messages, a position that no other node has.
     ///
     /// Another member with the same count may have applied different messages, and must not pass for having the same
-    /// replica. The count therefore becomes [`GAP_FLAG`] in bit 63, the node ID in bits 31 to 62, and the number of
-    /// messages below them.
+    /// replica.
     pub fn note_gap(&mut self, local: NodeId) {
         if let Some((_, applied)) = &mut self.position {
-            *applied |= GAP_FLAG | (u64::from(local.0) << MESSAGE_COUNT_BITS);
+            *applied = unique_count(*applied, local);
         }
     }
 
@@ -407,6 +415,12 @@ impl Membership {
     pub fn set_transfer_sizes(&mut self, sizes: Sizes) {
         self.transfer = transfer::Transfer::with_sizes(sizes);
     }
+}
+
+/// A count of messages that no other node has: [`GAP_FLAG`] in bit 63, the node ID in bits 31 to 62, and the number of
+/// messages below them.
+fn unique_count(applied: u64, local: NodeId) -> u64 {
+    applied | GAP_FLAG | (u64::from(local.0) << MESSAGE_COUNT_BITS)
 }
 
 #[cfg(test)]

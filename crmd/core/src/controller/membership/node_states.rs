@@ -1,7 +1,7 @@
 //! Updates the `node_state` elements of the status after a synchronization, and for each view.
 //!
 //! The main result is each node's [`Standing`]: whether it is a member, has left, is lost, and so on. Every member
-//! computes that by itself, and all must get the same, so the rules depend on what the oldest member supports.
+//! computes that by itself, and all must get the same.
 //!
 //! [`merge_node_states`] runs only after the members have exchanged their state. [`write_node_states`] runs for every
 //! view. A member that becomes unreachable goes one of these ways:
@@ -13,9 +13,9 @@
 //! - A partition without quorum cannot let a lease expire. There the node is `Lost` at once, and keeps its history. It
 //!   becomes `Leased` when quorum returns.
 //!
-//! An *excluded* member is in the view, but takes no orders. It is *silent* if it has not synchronized in time, and a
-//! *fork* if it has commits that cannot be merged. A *receiver* is a member that has adopted the replica of another. A
-//! daemon is *fresh* if it has just started, and so has reported no position in the message order.
+//! An *excluded* member is in the view, but takes no orders. It is *silent* if it has not synchronized in time. A
+//! *receiver* is a member that has adopted the replica of another. A daemon is *fresh* if it has just started, and so
+//! has reported no position in the message order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ use crm_core::model::status::{self, NodeState, Standing, StatusMut};
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::invariant;
 
-use super::{Agreement, Capability, Exchange, agreed_standing, has_outlived_lease};
+use super::{Agreement, Exchange, has_outlived_lease};
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::roster::removed;
 
@@ -65,9 +65,7 @@ pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
 
         // The recorded feature set may be that of the daemon before an upgrade.
         for (node, hello) in hellos {
-            if !hello.feature_set.is_empty() {
-                status.set_transient(&names[node], "#feature-set", Some(&hello.feature_set));
-            }
+            status.set_transient(&names[node], "#feature-set", Some(&hello.feature_set));
         }
     });
 }
@@ -102,10 +100,6 @@ pub fn write_node_states(
 /// The nodes whose standing is written, with their names.
 fn nodes_to_write(cx: &Context) -> BTreeMap<NodeId, String> {
     let mut nodes = cx.nodes().clone();
-    // Release 0.1 uses the node list as it is.
-    if !cx.all_support(Capability::Release02) {
-        return nodes;
-    }
 
     // A silent member may be in a node list that only some of the others have. All of them have the same CIB, so the
     // CIB decides whether it counts.
@@ -133,8 +127,7 @@ impl NodeBeforeView {
         NodeBeforeView {
             id,
             name,
-            // Before release 0.3, a node that no member had seen could count as having left.
-            standing: agreed_standing(cx, id, Capability::Release03),
+            standing: cx.standing(id),
             is_lease_expired: has_outlived_lease(cx, id),
         }
     }
@@ -183,20 +176,17 @@ struct StandingRules<'a> {
     agreement: &'a Agreement,
     excluded: BTreeSet<NodeId>,
     silent: BTreeSet<NodeId>,
-    /// No member runs release 0.1 ([`Capability::UniformStatus`]), which lacks the rules that test this.
-    all_after_release_01: bool,
     /// `Lost` or `Leased`, from [`standing_of_unreachable`].
     unreachable: Standing,
     /// This view regains quorum, which starts the leases of the nodes that were lost without it.
     starts_leases: bool,
-    /// A node that becomes unreachable gets an empty operation history if it has none. Releases before 0.4 omit that.
+    /// A node that becomes unreachable gets an empty operation history if it has none.
     assumes_history: bool,
 }
 
 impl<'a> StandingRules<'a> {
     fn new(cx: &Context, view: &'a View, agreement: &'a Agreement) -> StandingRules<'a> {
-        let all_after_release_01 = cx.all_support(Capability::UniformStatus);
-        let do_leases_expire = all_after_release_01 && do_leases_expire(cx);
+        let do_leases_expire = do_leases_expire(cx);
         // The status still has the quorum of the previous view.
         let regains_quorum = view.quorate && status::has_quorum(cx.document()) == Some(false);
 
@@ -205,10 +195,9 @@ impl<'a> StandingRules<'a> {
             agreement,
             excluded: cx.membership.excluded.clone(),
             silent: cx.membership.silent_members().clone(),
-            all_after_release_01,
             unreachable: standing_of_unreachable(cx, view),
             starts_leases: do_leases_expire && regains_quorum,
-            assumes_history: do_leases_expire && cx.all_support(Capability::Release04),
+            assumes_history: do_leases_expire,
         }
     }
 
@@ -238,26 +227,18 @@ impl<'a> StandingRules<'a> {
     /// Whether a node that takes no orders may run resources, although the status does not show it as a member.
     fn may_run_unknown_resources(&self, node: &NodeBeforeView) -> bool {
         // It hangs and has no standing, because all daemons that knew what it runs have restarted.
-        let is_unknown_and_silent =
-            node.standing.is_none() && self.all_after_release_01 && self.silent.contains(&node.id);
-
-        // It counts as running nothing, but has had quorum in a partition of its own since it was last seen.
-        let is_active_fork =
-            matches!(node.standing, None | Some(Standing::Left | Standing::Pending))
-                && self.agreement.active_forks.contains(&node.id);
-
-        is_unknown_and_silent || is_active_fork
+        node.standing.is_none() && self.silent.contains(&node.id)
     }
 
     /// The new standing of an excluded node; none if its state stays as it is.
     fn standing_if_excluded(&self, node: &NodeBeforeView) -> Option<Standing> {
         match node.standing {
             // Its lease had expired before it reappeared.
-            Some(Standing::Lost) if self.all_after_release_01 && node.is_lease_expired => None,
+            Some(Standing::Lost) if node.is_lease_expired => None,
             // It takes no orders, so its resources cannot be stopped.
             Some(Standing::Member | Standing::Lost | Standing::Leased) => Some(self.unreachable),
             // Its supervisor keeps its resources running for the announced time.
-            Some(Standing::Away) if self.all_after_release_01 => None,
+            Some(Standing::Away) => None,
             // It is in the ring, but not synchronized.
             _ => Some(Standing::Pending),
         }

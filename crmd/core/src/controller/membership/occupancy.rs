@@ -13,7 +13,6 @@ use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
 use crm_rules::leases::holds_in_force;
 
-use super::Capability;
 use crate::controller::context::Context;
 
 /// What the status shows about the resources of a node.
@@ -30,8 +29,7 @@ pub enum Occupancy {
 /// The occupancy of a node. All members get the same answer.
 pub fn occupancy(cx: &Context, node: NodeId) -> Occupancy {
     let cib = cx.document();
-    // Before release 0.4, a node that no member had seen could count as having left, and so as idle.
-    match agreed_standing(cx, node, Capability::Release04) {
+    match cx.standing(node) {
         Some(Standing::Member | Standing::Pending | Standing::Leased | Standing::Away) => {
             Occupancy::MayRun
         }
@@ -72,17 +70,4 @@ fn occupancy_if_lost(cx: &Context, node: NodeId) -> Occupancy {
 pub fn has_outlived_lease(cx: &Context, node: NodeId) -> bool {
     let has_history = status::has_operation_history(cx.document(), node);
     !has_history
-}
-
-/// The standing of a node, for a decision that all members have to make alike.
-///
-/// A node that no member has seen can have a `node_state` without a standing, and the result is then none. Older
-/// releases read that state as [`Standing::Left`], so all members do that while any member runs an older release.
-/// `since` is the first release that tells the two apart in the caller's decision.
-pub fn agreed_standing(cx: &Context, node: NodeId, since: Capability) -> Option<Standing> {
-    let standing = status::node_state(cx.document(), node)?.standing();
-    if standing.is_none() && !cx.all_support(since) {
-        return Some(Standing::Left);
-    }
-    standing
 }

@@ -68,7 +68,9 @@ impl Membership {
         match &self.phase {
             Phase::Hellos(hellos) => self.missing_hellos(hellos),
             Phase::Exchange(exchange) => exchange.missing(),
-            Phase::Starting | Phase::InSync | Phase::Excluded => BTreeSet::new(),
+            Phase::Starting | Phase::InSync | Phase::Refusing { .. } | Phase::Excluded => {
+                BTreeSet::new()
+            }
         }
     }
 
@@ -124,11 +126,6 @@ impl Membership {
 
         let is_quorate = self.view().is_some_and(|view| view.quorate);
         if !is_quorate {
-            return false;
-        }
-
-        // Compatibility: `Silent` is understood by every release whose `Hello` has the field `copy`.
-        if hellos.values().any(|hello| hello.copy.is_none()) {
             return false;
         }
 

@@ -19,7 +19,7 @@
 //! - A *position* is a ring and the number of messages applied in it. Equal positions mean equal replicas.
 //! - A large message is [sent in parts](super::transfer). Its *trailer* follows them, and states only their length.
 //! - The members continue without an *excluded* member. That is one that is [*silent*](super::silence) (it has sent
-//!   nothing in time), cannot receive the state, or has a *forked* history, which an older release cannot merge.
+//!   nothing in time) or cannot receive the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,8 +30,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Hello, Part, Rejoin, Secret, State};
 
 use super::resolution::{Resolution, resolve};
-use super::transfer::Sending;
-use super::{Agreement, Capability, Env, Membership, Phase, Queued};
+use super::{Agreement, Env, Membership, Phase, Queued};
 use crate::controller::cib::replica::Replica;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
@@ -169,6 +168,13 @@ impl Membership {
             Some(_) => {}
             // It is for another component.
             None if self.is_in_sync() => return Some(body),
+            // A refusal may last, and the restart that would end it has to wait for its own announcement.
+            None if self.is_refusing()
+                && from == env.roster.local()
+                && matches!(body, Body::Away(_)) =>
+            {
+                return Some(body);
+            }
             None => self.queue_message(from, body),
         }
         None
@@ -185,6 +191,9 @@ impl Membership {
     fn on_sync_message(&mut self, env: Env<'_>, from: NodeId, body: Body, out: &mut Outbox) {
         let local = env.roster.local();
         match body {
+            Body::Silent(silent) if self.is_refusing() => {
+                self.on_silent_while_refusing(local, &silent)
+            }
             Body::Silent(silent) => self.on_silent(env, &silent, out),
             Body::Hello(hello) => self.on_hello(env, from, hello, out),
             Body::State(state) => self.on_state(local, from, state, out),
@@ -274,8 +283,8 @@ impl Membership {
         // The `Hello`s are complete, so a member without one has been excluded for its silence.
         self.silence.nodes =
             self.members().iter().filter(|node| !hellos.contains_key(node)).copied().collect();
-        self.excluded = resolution.excluded.union(&self.silence.nodes).copied().collect();
-        self.capabilities.record_hellos(hellos);
+        self.excluded = self.silence.nodes.clone();
+        self.peers.record_hellos(hellos);
         resolution
     }
 
@@ -312,7 +321,7 @@ impl Membership {
                 None => None,
             };
             let branch = resolution.branches.contains(&local).then_some(replica);
-            self.transfer.send_rejoin(self.sending(), node_state, branch, secrets.to_vec(), out);
+            self.transfer.send_rejoin(self.ring(), node_state, branch, secrets.to_vec(), out);
         }
 
         let exchange = Exchange::new(hellos, resolution);
@@ -322,11 +331,7 @@ impl Membership {
 
     /// On the first holder: sends the replica that the members adopt.
     pub fn send_state(&mut self, replica: &Replica, secrets: &[Secret], out: &mut Outbox) {
-        self.transfer.send_state(self.sending(), replica, secrets.to_vec(), out);
-    }
-
-    fn sending(&self) -> Sending {
-        Sending { ring: self.ring(), has_older_member: self.needs_single_message() }
+        self.transfer.send_state(self.ring(), replica, secrets.to_vec(), out);
     }
 
     /// Ends the exchange if nothing is missing: raises [`Event::ExchangeComplete`], or excludes this member.
@@ -341,7 +346,7 @@ impl Membership {
         let Phase::Exchange(mut exchange) = std::mem::take(&mut self.phase) else { return };
 
         let resolution = &mut exchange.resolution;
-        self.transfer.exclude_unreached(&self.capabilities, resolution, exchange.parts_bytes);
+        self.transfer.exclude_unreached(resolution, exchange.parts_bytes);
         self.excluded.extend(&resolution.excluded);
         if resolution.excluded.contains(&local) {
             self.exclude_self(resolution.coordinator);
@@ -355,8 +360,6 @@ impl Membership {
 
     /// Takes over the position of the holders, whose replica all members have from here on.
     pub fn finish_exchange(&mut self, exchange: &Exchange, is_adopted: bool) -> Agreement {
-        self.capabilities.finish_exchange(&exchange.hellos);
-
         // All holders have the same position. `enter_sync` continues its count if it is in the current ring.
         let position = exchange.holders().next().and_then(|holder| holder.position.as_ref());
         self.position =
@@ -377,24 +380,7 @@ impl Membership {
             is_adopted,
             left: left.collect(),
             not_yet_restarted: restarting.map(|(&node, _)| node).collect(),
-            active_forks: self.active_forks(exchange),
         }
-    }
-
-    /// The members that are excluded for a forked history, and whose daemon has had quorum. They may run resources of
-    /// which the status shows nothing.
-    fn active_forks(&self, exchange: &Exchange) -> BTreeSet<NodeId> {
-        // Older releases do not treat these members specially, and all members must write the same status.
-        if !self.capabilities.all_support(Capability::Release03) {
-            return BTreeSet::new();
-        }
-
-        let has_had_quorum =
-            |node: &NodeId| exchange.hellos.get(node).is_some_and(|hello| hello.last_quorate > 0);
-        // The resolution excludes a member either for a failed transfer or for a fork.
-        let excluded = exchange.resolution.excluded.iter().copied();
-        let forks = excluded.filter(|node| !self.has_failed_transfer(*node));
-        forks.filter(has_had_quorum).collect()
     }
 }
 
@@ -411,7 +397,7 @@ fn ring_of_sync_message(body: &Body) -> Option<RingId> {
     Some(ring_from_wire(ring.as_ref()))
 }
 
-/// Whether the sender is exiting in order to restart. That is assumed if its release does not report the reason.
+/// Whether the sender is exiting in order to restart.
 fn is_about_to_restart(hello: &Hello) -> bool {
-    hello.leaving && hello.restarts.unwrap_or(true)
+    hello.leaving && hello.restarts()
 }

@@ -1,5 +1,5 @@
 use crm_core::model::status::Standing;
-use crm_messaging::proto::peer::{self, Load};
+use crm_messaging::proto::peer::Load;
 
 use super::*;
 use crate::controller::events::Event;
@@ -78,25 +78,4 @@ fn a_failed_fencing_does_not_make_an_unseen_node_idle() {
     let (mut cx, unseen) = (context(&[]), NodeId(4));
     cx.status().update(|status| status.node(unseen, "n4").set_fence_error(Some("no route")));
     assert_eq!((cx.standing(unseen), occupancy(&cx, unseen)), (None, Occupancy::Unknown));
-}
-
-#[test]
-fn capabilities_are_those_of_the_oldest_member() {
-    let new = Hello {
-        feature_level: 1,
-        merges: true,
-        copy: Some(peer::Copy::default()),
-        ..Hello::default()
-    };
-    let mut capabilities = Capabilities::default();
-    let supported = |c: &Capabilities| {
-        [Capability::Eras, Capability::MergedCommits, Capability::Release02]
-            .map(|one| c.all_support(one))
-    };
-    capabilities.record_hellos(&[(N1, new), (N2, Hello::default())].into());
-    capabilities.enter_sync([N1, N2].iter());
-    assert_eq!(supported(&capabilities), [false; 3]);
-    capabilities.mark_departed(&[N1].into());
-    capabilities.enter_sync([N1].iter());
-    assert_eq!(supported(&capabilities), [true; 3]);
 }

@@ -6,26 +6,17 @@
 //!
 //! The two messages belong to a [synchronization](super::sync). The *holders* have the winning replica, and the first
 //! of them sends it as the `State`. The *receivers* adopt it, and each sends a `Rejoin` with what only it knows.
-//!
-//! A member of release 0.1 (an *older* member) ignores parts, so a single message is used whenever it fits. If the
-//! `State` does not fit, it is sent in parts anyway, and the older member mistakes the trailer for the whole state:
-//!
-//! - If the older member is a holder, that does no harm, because it does not need the state.
-//! - If it is a receiver, it finds no CIB in the trailer and excludes itself. The others exclude it too, as
-//!   *unreached*, and keep working.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crm_core::cib::Element;
 use crm_core::model::status;
-use crm_messaging::engine::MAX_MESSAGE;
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Part, Rejoin, Secret, State};
 use prost::Message;
 
-use super::Capabilities;
 use super::resolution::Resolution;
 use crate::controller::cib::replica::{Replica, mark_to_wire};
 use crate::controller::outbox::Outbox;
@@ -35,8 +26,6 @@ use crate::controller::wire::ring_to_wire;
 const PART: usize = 1 << 20;
 /// How many parts are in flight at a time.
 pub const WINDOW: usize = 4;
-/// The bytes of a ring message that are reserved for the envelope.
-const ENVELOPE_ROOM: usize = 1024;
 /// The largest message that is transferred in parts.
 const MAX_TRANSFER: usize = 1024 << 20;
 
@@ -45,15 +34,13 @@ const MAX_TRANSFER: usize = 1024 << 20;
 pub struct Sizes {
     /// The size of one part.
     pub part: usize,
-    /// What fits one message of the ring, with room for the envelope.
-    pub single: usize,
     /// The largest message that is transferred in parts.
     pub transfer: usize,
 }
 
 impl Default for Sizes {
     fn default() -> Sizes {
-        Sizes { part: PART, single: MAX_MESSAGE - ENVELOPE_ROOM, transfer: MAX_TRANSFER }
+        Sizes { part: PART, transfer: MAX_TRANSFER }
     }
 }
 
@@ -65,14 +52,6 @@ struct Outgoing {
     /// Where `rest` begins in the encoded message.
     offset: usize,
     trailer: Body,
-}
-
-/// The ring on which a message is sent, and what its members can receive.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Sending {
-    pub(super) ring: RingId,
-    /// Some member runs release 0.1, which cannot receive parts.
-    pub(super) has_older_member: bool,
 }
 
 /// The transfers of the current view.
@@ -106,11 +85,6 @@ impl Transfer {
     pub(super) fn begin(&mut self) {
         self.cancel_outgoing();
         self.unreached.clear();
-    }
-
-    /// Whether some member cannot receive parts, and has not been excluded for that.
-    pub(super) fn needs_single_message(&self, capabilities: &Capabilities) -> bool {
-        !capabilities.without_parts().is_subset(&self.unreached)
     }
 
     pub(super) fn has_failed_transfer(&self, node: NodeId) -> bool {
@@ -147,33 +121,13 @@ impl Transfer {
         M::decode(&received[..]).ok()
     }
 
-    /// Excludes the receivers that cannot have received a state of `parts_bytes` bytes in parts. That length is 0 if
-    /// the state was a single message.
-    pub(super) fn exclude_unreached(
-        &mut self,
-        capabilities: &Capabilities,
-        resolution: &mut Resolution,
-        parts_bytes: u64,
-    ) {
-        // A single message reaches every member.
-        if parts_bytes == 0 {
+    /// Excludes the receivers if the state, whose trailer announces `parts_bytes` bytes, was too large to send.
+    pub(super) fn exclude_unreached(&mut self, resolution: &mut Resolution, parts_bytes: u64) {
+        if parts_bytes <= self.sizes.transfer as u64 {
             return;
         }
 
-        // All members that stay must agree on who is excluded. An older holder stays, and does not know this rule, so
-        // no member applies it.
-        let older_members = capabilities.without_parts();
-        if !resolution.holders.is_disjoint(&older_members) {
-            return;
-        }
-
-        // Of a state above the limit, only the trailer was sent, so it has reached no receiver.
-        let was_sent = parts_bytes <= self.sizes.transfer as u64;
-        let is_reached = |node: &NodeId| was_sent && !older_members.contains(node);
-        let (reached, unreached): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
-            resolution.receivers.iter().copied().partition(is_reached);
-
-        resolution.receivers = reached;
+        let unreached = std::mem::take(&mut resolution.receivers);
         resolution.excluded.extend(&unreached);
         if resolution.coordinator.is_some_and(|node| unreached.contains(&node)) {
             resolution.coordinator = resolution.holders.first().copied();
@@ -184,70 +138,48 @@ impl Transfer {
     /// Sends this replica to the members that need it.
     pub(super) fn send_state(
         &mut self,
-        sending: Sending,
+        ring: RingId,
         replica: &Replica,
         secrets: Vec<Secret>,
         out: &mut Outbox,
     ) {
-        let cib = replica.cib().to_string();
-        // Revisions are earlier configurations. For an older member, as many are left out as it takes to make the state
-        // fit into a single message.
-        let room_for_revisions = if sending.has_older_member {
-            let room_for_secrets = self.sizes.single / 8;
-            (self.sizes.single - room_for_secrets).saturating_sub(cib.len())
-        } else {
-            usize::MAX
-        };
-        let ring = Some(ring_to_wire(sending.ring));
-        let state = State { ring, secrets, ..state_of(replica, cib, room_for_revisions) };
+        let wire_ring = Some(ring_to_wire(ring));
+        let state = State { ring: wire_ring, secrets, ..state_of(replica, replica.cib()) };
 
         let bytes = state.encoded_len();
-        if bytes <= self.largest_single(sending) {
+        if bytes <= self.sizes.part {
             out.send(Body::State(state));
             return;
         }
 
-        let trailer = State { ring, parts_bytes: bytes as u64, ..State::default() };
-        self.send_in_parts(sending.ring, &state, Body::State(trailer), out);
+        let trailer = State { ring: wire_ring, parts_bytes: bytes as u64, ..State::default() };
+        self.send_in_parts(ring, &state, Body::State(trailer), out);
     }
 
     /// Sends what only this member knows: its operation history and transient attributes (`node_state`), its secrets,
     /// and its replica if that is a `branch` whose commits have to be merged.
     pub(super) fn send_rejoin(
         &mut self,
-        sending: Sending,
+        ring: RingId,
         node_state: Option<&Element>,
         branch: Option<&Replica>,
         secrets: Vec<Secret>,
         out: &mut Outbox,
     ) {
-        let ring = Some(ring_to_wire(sending.ring));
+        let wire_ring = Some(ring_to_wire(ring));
         // On the wire, an empty string stands for no node state.
         let node_state = node_state.map(ToString::to_string).unwrap_or_default();
         let branch = branch.map(state_without_status);
-        let rejoin = Rejoin { ring, node_state, secrets, branch, parts_bytes: 0 };
+        let rejoin = Rejoin { ring: wire_ring, node_state, secrets, branch, parts_bytes: 0 };
 
         let bytes = rejoin.encoded_len();
-        if bytes <= self.largest_single(sending) {
+        if bytes <= self.sizes.part {
             out.send(Body::Rejoin(rejoin));
             return;
         }
 
-        let trailer = Body::Rejoin(Rejoin { ring, parts_bytes: bytes as u64, ..Rejoin::default() });
-        if sending.has_older_member {
-            // Unlike the `State`, a `Rejoin` is applied by every member. An older one would miss the parts, and then
-            // write another status than the rest. So only the trailer is sent. This node is left without an operation
-            // history, and its resources are probed again.
-            out.send(trailer);
-        } else {
-            self.send_in_parts(sending.ring, &rejoin, trailer, out);
-        }
-    }
-
-    /// The size up to which a message is sent whole: normally one part, but with an older member all that the ring
-    /// can carry.
-    fn largest_single(&self, sending: Sending) -> usize {
-        if sending.has_older_member { self.sizes.single } else { self.sizes.part }
+        let trailer = Rejoin { ring: wire_ring, parts_bytes: bytes as u64, ..Rejoin::default() };
+        self.send_in_parts(ring, &rejoin, Body::Rejoin(trailer), out);
     }
 
     /// Sends the first parts of a message. Of one that is too large even for that, only the trailer is sent.
@@ -289,27 +221,17 @@ impl Transfer {
 fn state_without_status(replica: &Replica) -> State {
     let mut cib = replica.cib().clone();
     status::remove_section(&mut cib);
-    state_of(replica, cib.to_string(), usize::MAX)
+    state_of(replica, &cib)
 }
 
-/// The message for a replica whose document is `cib`, with as many revisions as fit into `room` bytes.
-fn state_of(replica: &Replica, cib: String, room: usize) -> State {
+/// The message for a replica whose document is `cib`.
+fn state_of(replica: &Replica, cib: &Element) -> State {
     State {
-        revisions: replica.revisions().to_wire(room),
-        cib,
+        revisions: replica.revisions().to_wire(),
+        cib: cib.to_string(),
         chain: replica.chain().0.to_vec().into(),
         links: replica.links_to_wire(),
         copy: Some(mark_to_wire(&replica.mark())),
         ..State::default()
     }
-}
-
-/// The warning for a member that is excluded because the state could not be transferred to it.
-pub(super) fn warning(capabilities: &Capabilities, node: NodeId, name: &str) -> String {
-    let remedy = if capabilities.without_parts().contains(&node) {
-        "upgrade that node, or make the CIB smaller and restart its daemon"
-    } else {
-        "make the CIB smaller, then restart the daemon on that node"
-    };
-    format!("{name} cannot join, because the CIB is too large to transfer to it: {remedy}")
 }

@@ -1,17 +1,12 @@
 //! The problems that this member reports about its view.
 //!
-//! An *excluded* member is in the view, but the others continue without it. There are three causes:
-//!
-//! - It was [silent](super::silence): it did not synchronize in time.
-//! - The [transfer](super::transfer) failed: the CIB is too large to send to it.
-//! - Its history has [forked](super::resolution): it has commits that an older release cannot merge.
-//!
-//! Only the first two are recorded, so an exclusion with neither record is reported as a fork.
+//! An *excluded* member is in the view, but the others continue without it. Either it was
+//! [silent](super::silence) and did not synchronize in time, or the [transfer](super::transfer) of the CIB to it failed.
 
 use crm_api::trouble::Trouble;
 use crm_messaging::group::NodeId;
 
-use super::{Env, transfer};
+use super::Env;
 use crate::controller::context::Context;
 
 /// The warnings about members that are awaited or excluded, and about missing quorum.
@@ -51,24 +46,25 @@ pub fn warnings(cx: &Context) -> Vec<Trouble> {
 fn local_exclusion_warning(cx: &Context) -> Option<Trouble> {
     let local = cx.local();
     if !cx.membership.is_self_excluded() {
-        // `is_excluded(local)` may still be true. Of the three causes, only a failed transfer is reported then.
+        // `is_excluded(local)` may still be true. Only a failed transfer is reported then.
         return failed_transfer_warning(cx, local);
+    }
+    // The refusal is reported as a problem of its own.
+    if cx.membership.has_refused_member() {
+        return None;
     }
     if cx.membership.is_silent(local) {
         return Some(Trouble::TooSlow);
     }
-    Some(failed_transfer_warning(cx, local).unwrap_or(Trouble::ForkedHere))
+
+    let unreadable =
+        "this node is excluded, because it cannot read the cluster's CIB: restart its daemon";
+    failed_transfer_warning(cx, local).or_else(|| Some(Trouble::Other(unreadable.into())))
 }
 
 /// Why another member is excluded.
 fn peer_exclusion_warning(cx: &Context, node: NodeId) -> Trouble {
-    if let Some(warning) = failed_transfer_warning(cx, node) {
-        warning
-    } else if cx.membership.is_silent(node) {
-        Trouble::Hangs { node: cx.name_of(node) }
-    } else {
-        Trouble::Forked { node: cx.name_of(node) }
-    }
+    failed_transfer_warning(cx, node).unwrap_or_else(|| Trouble::Hangs { node: cx.name_of(node) })
 }
 
 /// The warning for a member that is excluded because the CIB is too large to transfer to it.
@@ -78,6 +74,9 @@ fn failed_transfer_warning(cx: &Context, node: NodeId) -> Option<Trouble> {
         return None;
     }
 
-    let text = transfer::warning(&membership.capabilities, node, &cx.name_of(node));
-    Some(Trouble::Other(text))
+    Some(Trouble::Other(format!(
+        "{} cannot join, because the CIB is too large to transfer to it: make the CIB smaller, then restart the \
+         daemon on that node",
+        cx.name_of(node)
+    )))
 }

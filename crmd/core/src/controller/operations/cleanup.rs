@@ -21,7 +21,6 @@ use super::remote;
 use crate::controller::cib::calls::Host;
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::{Change, Event};
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::roster::removed;
 
@@ -82,8 +81,6 @@ fn erase(cx: &mut StatusWriter<'_>, forget: &Forget, cleaned: &mut Vec<(Host, St
         failed_only: forget.failed_only,
         keeps_counts: forget.history_only,
         keeps_history: forget.counts_only,
-        // Compatibility: release 0.2 selects differently what to erase, and all members must erase the same.
-        as_release_02: !cx.all_support(Capability::Release03),
     };
 
     cx.update(|status| {
@@ -99,11 +96,6 @@ fn erase(cx: &mut StatusWriter<'_>, forget: &Forget, cleaned: &mut Vec<(Host, St
 /// The cluster nodes whose history a cleanup may erase. The history of an unreachable node is the only record of what
 /// it may still run, and no probe can replace it.
 fn cleanable_members(cx: &Context) -> BTreeMap<NodeId, String> {
-    // Compatibility: release 0.1 cleans up every listed node, and all members must erase the same.
-    if !cx.all_support(Capability::Release02) {
-        return cx.nodes().clone();
-    }
-
     // Every node that has a state in the status, whether or not it is still listed.
     removed::in_status(cx.document())
         .filter(|(node, _)| is_cleanable(cx, *node))

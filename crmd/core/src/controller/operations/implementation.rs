@@ -6,8 +6,7 @@
 //!
 //! A clone is *replicated* if it is promotable or gets notifications. For its start *order* (the coordinator's request
 //! to run the operation), all members call [`choose`], and the member that runs the agent reads the choice back with
-//! [`chosen`]. The result then reports what has really run ([`record`]). Members before release 0.3 record no
-//! implementation, and all must write the same status, so none of this applies while there is such a member.
+//! [`chosen`]. The result then reports what has really run ([`record`]).
 
 use crm_core::model::status::history;
 use crm_core::scalar::Implementation;
@@ -16,12 +15,11 @@ use crm_messaging::proto::peer::{Order, Result as OpResult};
 
 use crate::controller::cib::calls::{self, Host};
 use crate::controller::context::{Context, StatusWriter};
-use crate::controller::membership::Capability;
 
 /// The implementation that an order has to use; none if the executing node is free to choose. Call this before the
 /// order is recorded.
 pub(super) fn choose(cx: &Context, order: &Order) -> Option<Implementation> {
-    if !is_chosen_by_cluster(cx, order) {
+    if !is_chosen_by_cluster(order) {
         return None;
     }
     let agent = calls::agent(order.agent.as_ref()?);
@@ -30,18 +28,15 @@ pub(super) fn choose(cx: &Context, order: &Order) -> Option<Implementation> {
 
 /// What [`choose`] has chosen for an order of this node, once that is recorded.
 pub fn chosen(cx: &Context, order: &Order) -> Option<Implementation> {
-    if !is_chosen_by_cluster(cx, order) {
+    if !is_chosen_by_cluster(order) {
         return None;
     }
     history::resource(cx.document(), cx.local(), &order.resource)?.implementation()
 }
 
-/// Whether an order starts an instance of a replicated clone on a cluster node, and all members record its choice.
-fn is_chosen_by_cluster(cx: &Context, order: &Order) -> bool {
-    order.operation == "start"
-        && order.remote.is_empty()
-        && calls::is_replicated(&order.params)
-        && cx.all_support(Capability::Release03)
+/// Whether an order starts an instance of a replicated clone on a cluster node.
+fn is_chosen_by_cluster(order: &Order) -> bool {
+    order.operation == "start" && order.remote.is_empty() && calls::is_replicated(&order.params)
 }
 
 /// Records which implementation has run a start or a monitor. Other operations do not count, because a substitute may
@@ -49,7 +44,7 @@ fn is_chosen_by_cluster(cx: &Context, order: &Order) -> bool {
 pub(super) fn record(cx: &mut StatusWriter<'_>, node: &Host, result: &OpResult) {
     let has_run = result.status == ExecutionStatus::Done as i32
         && matches!(&*result.operation, "monitor" | "start");
-    if !has_run || !cx.all_support(Capability::Release03) {
+    if !has_run {
         return;
     }
 

@@ -7,9 +7,7 @@
 //! [`on_order`] records an operation as *pending*, and [`on_result`] replaces that entry by the result. [`on_failure`]
 //! records a failure that no order has produced. An operation that will never have a result is closed by [`abandon`].
 //!
-//! All members must write the same status. A rule that a release has added therefore applies only if `cx.all_support`
-//! that release. [`StatusWriter::change`] is a faster [`StatusWriter::update`], for an edit that is sure to make a
-//! difference.
+//! [`StatusWriter::change`] is a faster [`StatusWriter::update`], for an edit that is sure to make a difference.
 
 mod cleanup;
 pub mod implementation;
@@ -33,7 +31,6 @@ use super::cib::calls::{self, Host};
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
 use super::facts::migrations;
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{alerts, changes, recorder};
 pub use cleanup::{on_cleanup, on_erased};
@@ -121,20 +118,11 @@ fn reason_to_refuse(
 
 fn record_pending(cx: &mut StatusWriter<'_>, node: &Host, order: &Order) {
     let name = cx.name_of_host(node);
-    // Today all three apply. Each is off while some member runs a release that lacks it.
-    let kept = calls::KeptHistory {
-        // A stop keeps the last successful monitors.
-        monitors: cx.all_support(Capability::UniformStatus),
-        // A demotion or stop keeps the monitor that shows the resource as promoted, until it has succeeded.
-        promotion: cx.all_support(Capability::Release03),
-        // A reload keeps a promoted instance on record as promoted.
-        role_in_reload: cx.all_support(Capability::Release04),
-    };
     let implementation = implementation::choose(cx, order);
 
     // No two orders have the same key, so this always changes the status.
     cx.change(|status| {
-        calls::record_order(status, node, &name, order, kept);
+        calls::record_order(status, node, &name, order);
         if implementation.is_some() {
             status.record_implementation(node, &order.resource, implementation);
         }
@@ -149,7 +137,7 @@ pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &
 
     let node = cx.name_of_host(node);
     let resource = resource.to_string();
-    if may_rely_on_probe(cx, &node) {
+    if is_probed(cx, &node) {
         // Erasing the history, but not the fail counts, makes the scheduler probe the resource.
         out.send(Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() }));
     } else {
@@ -162,17 +150,6 @@ pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &
             ..Failure::default()
         }));
     }
-}
-
-/// Whether [`abandon`] erases the history and leaves the rest to a probe, instead of reporting a failure.
-fn may_rely_on_probe(cx: &Context, node: &str) -> bool {
-    if cx.all_support(Capability::Release04) {
-        return is_probed(cx, node);
-    }
-
-    // Compatibility: before release 0.4, a reported failure does not end a pending operation, which then blocks every
-    // recovery. The history is therefore erased even if a constraint or an attribute forbids probes on this node.
-    cx.properties().probes_at_startup()
 }
 
 /// Whether every resource that has no history on a node is sure to be probed there. Without a probe, such a resource
@@ -236,8 +213,8 @@ fn not_connected(order: Order) -> OpResult {
 
 /// Records a result, and updates the fail count. The result of a remote node counts only if it comes from its holder.
 pub fn on_result(cx: &mut StatusWriter<'_>, from: NodeId, result: OpResult, out: &mut Outbox) {
-    let is_from_executor = result.remote.is_empty()
-        || (cx.supports_remote_nodes() && cx.holder_of_node(&result.remote) == Some(from));
+    let is_from_executor =
+        result.remote.is_empty() || cx.holder_of_node(&result.remote) == Some(from);
     if is_from_executor {
         record_result(cx, from, result, out);
     }
@@ -247,7 +224,9 @@ fn record_result(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, 
     let node = &Host::of(from, &result.remote);
     let name = cx.name_of_host(node);
     // The scheduler sorts a history by call IDs, so a result that comes without one is numbered as the latest.
-    if result.call_id == 0 && (is_of_connection(cx, &result) || !result.remote.is_empty()) {
+    if result.call_id == 0
+        && (calls::is_connection(result.agent.as_ref()) || !result.remote.is_empty())
+    {
         result.call_id = history::next_call_id(cx.document(), node, &result.resource);
     }
 
@@ -279,11 +258,6 @@ fn record_result(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, 
     out.changed(Change::Result { result: Box::new(result), failed: fails_action, is_first_run });
 }
 
-/// Whether a result is that of the connection to a remote node.
-fn is_of_connection(cx: &Context, result: &OpResult) -> bool {
-    calls::is_connection(result.agent.as_ref()) && cx.supports_remote_nodes()
-}
-
 /// Writes a result into the history of `node`, which is called `name`. Returns false if the result was not recorded,
 /// because it has no agent, or is that of a recurring operation that has been superseded.
 fn write_result(
@@ -293,7 +267,6 @@ fn write_result(
     result: &OpResult,
     follow_up: &FollowUp,
 ) -> bool {
-    let releases = cx.releases();
     let is_pending = result.agent.is_some() && calls::is_pending(cx.document(), node, result);
 
     let mut is_recorded = true;
@@ -301,7 +274,7 @@ fn write_result(
         "cancel" => status.forget_recurring(node, &result.resource, &result.operation_key),
         "delete" => status.forget_resource(node, &result.resource),
         _ => {
-            is_recorded = calls::record_result(status, node, name, result, releases);
+            is_recorded = calls::record_result(status, node, name, result);
             follow_up.apply(status, node, name, result);
         }
     };
@@ -336,25 +309,15 @@ impl FollowUp {
     fn new(cx: &Context, result: &OpResult, failed: bool, is_first_run: bool) -> FollowUp {
         let is_demotion_or_stop = matches!(result.operation.as_str(), "demote" | "stop");
         let is_failed_connect =
-            is_of_connection(cx, result) && failed && result.operation == "start";
+            calls::is_connection(result.agent.as_ref()) && failed && result.operation == "start";
 
-        let mut follow_up = FollowUp {
+        FollowUp {
             ends_promotion: !failed && is_demotion_or_stop,
             notes_failure_time: calls::is_ignored_failure(result, is_first_run),
             forgets_arrival: is_failed_connect,
             records_connection_stop: is_failed_connect
                 && remote_state::is_accounted_for(cx.document(), &result.resource),
-        };
-
-        // Compatibility: no member makes a change that an older member would not make.
-        if !cx.all_support(Capability::Release03) {
-            follow_up.ends_promotion = false;
-            follow_up.notes_failure_time = false;
         }
-        if !cx.all_support(Capability::Release04) {
-            follow_up.forgets_arrival = false;
-        }
-        follow_up
     }
 
     fn apply(&self, status: &mut StatusMut<'_>, node: &Host, name: &str, result: &OpResult) {
@@ -401,12 +364,11 @@ fn record_failure(
 ) {
     let resource = &failure.resource;
     let name = cx.name_of_host(node);
-    let releases = cx.releases();
-    // The failure comes from `abandon`. Members before release 0.4 ignore this flag.
-    if failure.ends_pending && cx.all_support(Capability::Release04) {
+    // The failure comes from `abandon`.
+    if failure.ends_pending {
         cx.update(|status| status.forget_operations(node, resource, |op| op.is_pending()));
     }
-    cx.update(|status| _ = calls::record_result(status, node, &name, result, releases));
+    cx.update(|status| _ = calls::record_result(status, node, &name, result));
 
     log_result(&name, result, true, None, out);
     let is_own = *node == Host::Member(cx.local()) || cx.holder_of_node(&name) == Some(cx.local());
@@ -419,8 +381,7 @@ fn record_failure(
 }
 
 fn result_of_failure(cx: &Context, node: &Host, failure: &Failure) -> Option<OpResult> {
-    // A member before release 0.4 ignores `stop_key`, and records an `asyncmon` failure. All must then do so.
-    let is_overdue_stop = !failure.stop_key.is_empty() && cx.all_support(Capability::Release04);
+    let is_overdue_stop = !failure.stop_key.is_empty();
     if is_overdue_stop {
         stop_timeout(cx.document(), node, failure)
     } else {

@@ -19,10 +19,6 @@ use crate::controller::context::{Context, StatusWriter};
 /// The history of an unreachable node is the only record of what it may still run, so it is kept. Cleanups that the
 /// scheduler orders already take that into account.
 pub(super) fn cleanable(cx: &Context, forget: &Forget) -> Vec<(Host, String)> {
-    if !cx.supports_remote_nodes() {
-        return Vec::new();
-    }
-
     let is_from_scheduler = !forget.key.is_empty();
     remote_state::all(cx.document())
         .filter(|state| is_reachable_or_down(cx, *state) || is_from_scheduler)
@@ -43,10 +39,6 @@ pub(super) fn after_cleanup(
     forget: &Forget,
     erased: &mut Vec<(Host, String)>,
 ) {
-    if !cx.supports_remote_nodes() {
-        return;
-    }
-
     let before = cx.document().clone();
     for state in remote_state::all(&before) {
         let name = state.name();

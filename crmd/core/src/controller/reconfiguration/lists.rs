@@ -9,7 +9,6 @@ use crm_messaging::proto::peer::NodeList;
 use super::Reconfiguration;
 use crate::controller::Listing;
 use crate::controller::context::ListWriter;
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::roster::removed;
 
@@ -35,8 +34,8 @@ impl Reconfiguration {
         if !cx.roster_mut().put_into_effect(list) {
             return;
         }
-        // An older member does not wait for an announcement.
-        if !cx.all_support(Capability::Release02) {
+        // Before its first synchronization, this node has no members to announce the list to.
+        if !cx.membership.has_synchronized() {
             let list = cx.roster.newest().clone();
             self.on_announced(cx, list, out);
         }
@@ -91,9 +90,7 @@ impl Reconfiguration {
         let votes = cx.cib.total_votes();
         let expected = votes + cx.roster.device_votes(votes);
         cx.set_expected_votes(expected);
-        if cx.all_support(Capability::Release02) {
-            cx.retry_era(out);
-        }
+        cx.retry_era(out);
     }
 
     /// Passes the newest list to the ring once its majority has all earlier commits on disk. Takes the votes of removed

@@ -24,15 +24,11 @@ use crm_rules::nodes::node_entries;
 
 use super::context::Context;
 use super::events::Event;
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::requests::{Asker, answer};
 use super::roster::removed::{in_status, removal_obstacle};
 use super::{Effect, Listing, Refusal, Reply, RequestId, watchdogs};
 use crate::nodelist::with_listing;
-
-const OLDER: &str = "a member has an older release, or this node has not synchronized with the others yet: \
-                     the node list cannot change while the cluster runs";
 
 const TOO_FEW_DISKS: &str = "with that node list too few members could write to their disks: repair the disks \
     first; 'crm status' shows which have failed";
@@ -58,12 +54,11 @@ impl Reconfiguration {
     pub fn request(&self, cx: &Context, client: RequestId, text: &str, out: &mut Outbox) {
         match ClusterConf::parse("cluster.conf", text).map(|conf| Listing::of(&conf)) {
             Err(error) => out.refuse(client, Refusal::Invalid, error.to_string()),
-            // This also works with a coordinator whose release does not know the request.
             Ok(list) if list.is_equivalent(cx.roster.newest()) && cx.roster.is_stable() => {
                 out.reply(client, Reply::Done);
             }
-            Ok(_) if !cx.all_support(Capability::Eras) => {
-                out.refuse(client, Refusal::NotNow, OLDER)
+            Ok(_) if !cx.membership.has_synchronized() => {
+                out.refuse(client, Refusal::NotNow, "this node has not joined the cluster yet")
             }
             Ok(list) => {
                 out.raise(Event::AskCoordinator { client, what: ask::What::Nodes((&list).into()) })
@@ -95,9 +90,6 @@ impl Reconfiguration {
         cx.check_writable()?;
         if !cx.cib.has_disk_majority() {
             return Err(TOO_FEW_DISKS.into());
-        }
-        if !cx.all_support(Capability::Eras) {
-            return Err(OLDER.into());
         }
         if !cx.roster.is_stable() || !self.askers.is_empty() {
             return Err("another change of the node list is under way: try again".into());
@@ -197,9 +189,6 @@ impl Reconfiguration {
 
     /// After synchronization, the lowest member with the newest list sends it if any member has missed a change.
     pub fn share(&mut self, cx: &Context, out: &mut Outbox) {
-        if !cx.all_support(Capability::Eras) {
-            return;
-        }
         self.member_lists.retain(|node, _| cx.membership.is_active(*node));
         let lists = &self.member_lists;
         let newest = lists.values().max().copied().unwrap_or_default();
@@ -224,7 +213,6 @@ impl Reconfiguration {
     pub fn is_disputed(&self, cx: &Context, name: &str) -> bool {
         let cib = cx.document();
         self.do_lists_differ()
-            && cx.all_support(Capability::Release03)
             && !cx.is_remote_node(name)
             && !in_status(cib).any(|(_, known)| known == name)
             && !node_entries(cib).any(|entry| entry.attr("uname") == Some(name))

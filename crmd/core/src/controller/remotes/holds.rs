@@ -17,12 +17,11 @@ use crm_core::scheduler::{self, Input};
 use crm_messaging::group::NodeId;
 
 use crate::controller::context::{Context, StatusWriter};
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 
 /// Changes the holds, and writes them to disk if they differ afterwards.
 fn edit(cx: &mut StatusWriter<'_>, out: &mut Outbox, change: impl FnOnce(&mut StatusMut<'_>)) {
-    if cx.all_support(Capability::Release03) && cx.update(change) {
+    if cx.update(change) {
         cx.persist(out);
     }
 }

@@ -122,9 +122,8 @@ impl Remotes {
     }
 
     /// Whether an order is for this component, and not for the local executor.
-    pub fn executes(cx: &Context, order: &Order) -> bool {
-        !order.remote.is_empty()
-            || (calls::is_connection(order.agent.as_ref()) && cx.supports_remote_nodes())
+    pub fn executes(order: &Order) -> bool {
+        !order.remote.is_empty() || calls::is_connection(order.agent.as_ref())
     }
 
     /// Executes an order for a connection, or for a resource on a remote node.
@@ -462,8 +461,7 @@ impl Remotes {
         if is_same && changed.is_empty() {
             return None;
         }
-        let is_unrestricted =
-            cx.supports_remote_nodes() && cx.may_act() && minority::has_no_rival(cx);
+        let is_unrestricted = cx.may_act() && minority::has_no_rival(cx);
         let was_unrestricted = std::mem::replace(&mut self.was_unrestricted, is_unrestricted);
         let is_limited = is_same && is_unrestricted && was_unrestricted;
         Some(if is_limited { Scope::Only(changed) } else { Scope::All })
@@ -471,12 +469,7 @@ impl Remotes {
 
     fn follow_status(&mut self, cx: &Context, scope: &Scope, out: &mut Outbox) {
         let (local, may_hold) = (cx.local_name(), minority::has_no_rival(cx));
-        self.probes.follow_status(cx, scope, cx.supports_remote_nodes() && cx.may_act(), out);
-        if !cx.supports_remote_nodes() {
-            // An older member would misread every message about them. They are released when it has left or is upgraded.
-            let nodes: Vec<String> = self.links.keys().cloned().collect();
-            return nodes.iter().for_each(|node| _ = self.close(node, out));
-        }
+        self.probes.follow_status(cx, scope, cx.may_act(), out);
         let states: BTreeMap<&str, _> =
             scope.states(cx.document()).into_iter().map(|state| (state.name(), state)).collect();
         for (node, state) in &states {

@@ -18,7 +18,7 @@ use crate::controller::alerts;
 use crate::controller::cib::calls::Host;
 use crate::controller::context::StatusWriter;
 use crate::controller::events::Change;
-use crate::controller::membership::{Capability, Exchange};
+use crate::controller::membership::Exchange;
 use crate::controller::outbox::Outbox;
 
 /// The inaccuracy that is tolerated between a daemon's uptime and the clocks of two members.
@@ -32,7 +32,7 @@ pub(super) fn on_change(
     out: &mut Outbox,
 ) {
     let (name, sender) = (change.node.as_str(), cx.name_of(from));
-    if !cx.supports_remote_nodes() || cx.node_named(name).is_some() {
+    if cx.node_named(name).is_some() {
         return;
     }
     let state = remote_state::find(cx.document(), name);
@@ -75,7 +75,7 @@ fn distrust_watchdog_in_maintenance(cx: &mut StatusWriter<'_>, name: &str) {
         let is_armed = !matches!(state.watchdog_timeout(), None | Some("" | NO_WATCHDOG));
         is_armed && state.is_in_maintenance() && state.phase() != Phase::Lost
     });
-    if is_doubtful && cx.all_support(Capability::Release04) {
+    if is_doubtful {
         cx.update(|status| status.remote(name).set_watchdog_timeout(NO_WATCHDOG));
     }
 }
@@ -175,8 +175,7 @@ fn moved(cx: &mut StatusWriter<'_>, holder: &str, change: &RemoteChange, out: &m
 fn is_given_up_unprobed(cx: &StatusWriter<'_>, name: &str) -> bool {
     let cib = cx.document();
     let is_start = |op: Operation<'_>| op.name() == "start";
-    cx.all_support(Capability::Release03)
-        && cx.is_fencing_enabled()
+    cx.is_fencing_enabled()
         && remote_state::find(cib, name).is_some_and(|state| state.container().is_none())
         && history::resources(cib, name).next().is_none()
         && remote_state::histories(cib, name)
@@ -303,7 +302,7 @@ pub fn forget_diverged(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
         |node: &&NodeId| exchange.hellos.get(node).is_some_and(|h| h.position.is_some());
     let returning = exchange.resolution.receivers.iter().filter(had_replica);
     let returning: Vec<String> = returning.map(|&node| cx.name_of(node)).collect();
-    let states = remote_state::all(cx.document()).filter(|_| cx.supports_remote_nodes());
+    let states = remote_state::all(cx.document());
     let diverged = states.filter(|s| returning.iter().any(|name| s.holder() == Some(name)));
     let names: Vec<String> = diverged.map(|state| state.name().to_string()).collect();
     if !names.is_empty() {
@@ -320,13 +319,12 @@ pub(super) fn release_forgotten(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
         state.holder().is_some_and(|holder| {
             let mut known = remote_state::histories(cx.document(), state.name());
             // Its daemon may have ended before it could announce its new name.
-            let is_renamed =
-                cx.all_support(Capability::Release03) && cx.node_named(holder).is_none();
+            let is_renamed = cx.node_named(holder).is_none();
             is_renamed
                 || (cx.is_member_named(holder) && !known.any(|(_, member, _)| member == holder))
         })
     };
-    let states = remote_state::all(cx.document()).filter(|_| cx.supports_remote_nodes());
+    let states = remote_state::all(cx.document());
     let names: Vec<String> = states.filter(is_forgotten).map(|s| s.name().to_string()).collect();
     holds::record(cx, &Vec::from_iter(names.iter().map(String::as_str)), 0, out);
     for name in names {
@@ -340,7 +338,7 @@ pub(super) fn release_forgotten(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
 pub fn on_commit(cx: &mut StatusWriter<'_>, before: &Element) {
     const RESOURCES: &[&str] = &["configuration", "resources"];
     let cib = cx.document().clone();
-    if cib.at(RESOURCES) == before.at(RESOURCES) || !cx.all_support(Capability::Release03) {
+    if cib.at(RESOURCES) == before.at(RESOURCES) {
         return;
     }
     let is_disabled = |connection: &Element| {

@@ -17,7 +17,6 @@ use crm_messaging::proto::peer::{Answer, Ask, AskFence, Failure, Fenced, Finding
 
 use super::context::Context;
 use super::fencing::same_purpose;
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::roster::removed;
 use super::{Refusal, Reply, RequestId};
@@ -128,10 +127,6 @@ impl Requests {
         {
             let why = format!("node '{}' is not known", cleanup.node);
             return out.refuse(client, Refusal::NotFound, why);
-        }
-        if !cleanup.others.is_empty() && !cx.all_support(Capability::Release03) {
-            let why = "a member runs an older release, which cleans up one resource at a time";
-            return out.refuse(client, Refusal::NotNow, why.to_string());
         }
 
         let request = out.next_request();

@@ -18,7 +18,6 @@ use crm_messaging::proto::peer::{
 };
 
 use crate::controller::context::Context;
-use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::{Effect, Refusal, Reply, RequestId};
 use crate::files;
@@ -236,7 +235,7 @@ impl NodeQueries {
             request,
             Open { client, is_reload, is_history, missing, replies: BTreeMap::new(), deadline },
         );
-        let what = what.filter(|_| topic.is_none() || !cx.all_support(Capability::Release04));
+        let what = what.filter(|_| topic.is_none());
         let topic = topic.as_ref().map(Topic::encode).unwrap_or_default();
         out.send(Body::Inquiry(Inquiry { request, nodes, what, author, topic }));
         self.finish(cx, out);

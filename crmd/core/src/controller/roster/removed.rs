@@ -16,7 +16,7 @@ use crm_rules::nodes::node_entries;
 
 use crate::controller::cib::configuration::{self, has_entry};
 use crate::controller::context::Context;
-use crate::controller::membership::{Capability, Occupancy, occupancy};
+use crate::controller::membership::{Occupancy, occupancy};
 
 /// The ID and name of a `<node>`.
 fn identity(element: &Element) -> Option<(NodeId, &str)> {
@@ -42,12 +42,12 @@ pub fn find_node(cx: &Context, name: &str) -> Option<(NodeId, String)> {
     let cib = cx.document();
     let mut known = in_status(cib).chain(node_entries(cib).filter_map(identity));
     let (node, _) = known.find(|(node, known)| *known == name && !cx.nodes().contains_key(node))?;
-    cx.all_support(Capability::Release02).then(|| (node, name.to_string()))
+    Some((node, name.to_string()))
 }
 
 /// Whether a removed node has to stay known.
 pub fn must_keep(cx: &Context, node: NodeId) -> bool {
-    cx.all_support(Capability::Release02) && occupancy(cx, node) == Occupancy::MayRun
+    occupancy(cx, node) == Occupancy::MayRun
 }
 
 /// The removed nodes that the roster lacks, and that have to stay known: by the status, by its stored facts, or as members
@@ -58,7 +58,6 @@ pub fn still_active(
     forgotten: BTreeMap<NodeId, String>,
 ) -> BTreeMap<NodeId, String> {
     let members = hellos.iter().map(|(node, hello)| (*node, hello.name.as_str()));
-    let members = members.filter(|_| cx.all_support(Capability::Release02));
     let running = in_status(cx.document()).filter(|(node, _)| must_keep(cx, *node));
     let known = members.chain(running).map(|(node, name)| (node, name.to_string()));
     let all = forgotten.into_iter().chain(known);

@@ -56,6 +56,7 @@ impl Controller {
 
         // Excluding a silent member can complete the synchronization, on which most later steps depend.
         self.step(Self::check_sync_timeout);
+        self.step(Self::advance_refusal);
     }
 
     fn check_disk(&mut self) {

@@ -21,7 +21,6 @@ use crm_messaging::proto::peer::{
 
 use crate::controller::events::FencedNode;
 use crate::controller::fencing::Recorded;
-use crate::controller::membership::Capability;
 use crate::controller::requests::{self, Answered};
 use crate::controller::{
     Controller, Listing, Reply, changes, continuation, facts, fencing, housekeeping, leases,
@@ -75,7 +74,7 @@ impl Controller {
             Body::Order(order) => operations::on_order(&mut cx.status(), from, order, out),
             Body::Result(result) => self.on_operation_result(from, result),
             Body::Remote(change) => {
-                self.fencing.on_remote_change(cx, &change);
+                self.fencing.on_remote_change(&change);
                 self.remotes.on_change(&mut cx.status(), from, &change, out);
                 facts::nodes::on_remote_change(&mut cx.status(), &change.node, out);
             }
@@ -149,14 +148,9 @@ impl Controller {
         }
     }
 
-    fn on_resource_cleanup(&mut self, from: NodeId, mut forget: Forget) {
+    fn on_resource_cleanup(&mut self, from: NodeId, forget: Forget) {
         let cx = &mut self.context;
         let out = &mut self.out;
-
-        // Releases before 0.3 clean up only `forget.resource`, and all members must clean up the same resources.
-        if !cx.all_support(Capability::Release03) {
-            forget.others.clear();
-        }
 
         // An operator's cleanup of a failed stop also releases the hold for that resource.
         let released_holds = leases::clean_up_holds(&mut cx.status(), &forget, out);
@@ -164,11 +158,11 @@ impl Controller {
     }
 
     /// Applies or rejects a delivered commit.
-    fn on_commit(&mut self, from: NodeId, mut commit: Commit) {
+    fn on_commit(&mut self, from: NodeId, commit: Commit) {
         let before = self.context.document().clone();
 
         let (cib, env) = self.context.cib_mut();
-        let outcome = cib.apply_commit(env, from, &mut commit, &mut self.out);
+        let outcome = cib.apply_commit(env, from, &commit, &mut self.out);
         if let Ok(version) = outcome {
             self.on_commit_applied(&before, &commit, version);
         }

@@ -17,7 +17,7 @@ use super::context::{Context, StatusWriter};
 use super::execution::Execution;
 use super::leases::holds;
 use super::lifecycle::Lifecycle;
-use super::membership::{Capability, Exchange, fits_hello};
+use super::membership::{Exchange, fits_hello};
 use super::outbox::Outbox;
 use super::wire::ring_from_wire;
 use super::{Effect, Saved, facts};
@@ -46,8 +46,8 @@ pub struct SavedStatus {
     has_met: bool,
     /// The attributes of users and agents that the previous daemon saved.
     restored: BTreeMap<String, String>,
-    /// The previous daemon left resources running and no file: it was an older release.
-    follows_older_release: bool,
+    /// The previous daemon left resources running and no file, so only the other members know the attributes.
+    has_lost_attributes: bool,
 }
 
 impl SavedStatus {
@@ -111,7 +111,7 @@ impl SavedStatus {
         execution: &Execution,
     ) {
         let Some((file, age)) = saved.and_then(|s| Some((Memory::parse(&s.text)?, s.age))) else {
-            self.follows_older_release = !execution.running().is_empty();
+            self.has_lost_attributes = !execution.running().is_empty();
             return;
         };
         let restart = file.restart();
@@ -145,7 +145,7 @@ impl SavedStatus {
                 && user_attributes(cx) == self.restored
         };
         !self.has_met
-            && ((self.follows_older_release && cx.membership.last_quorate() == 0) || is_untouched())
+            && ((self.has_lost_attributes && cx.membership.last_quorate() == 0) || is_untouched())
     }
 
     /// What this member contributes to the status, whichever replica wins.
@@ -167,9 +167,6 @@ pub fn announced_restart(saved: &Saved) -> Option<Duration> {
 
 /// Adds to the winning replica what the other members have contributed in their `Hello`.
 pub fn merge(cx: &mut StatusWriter<'_>, exchange: &Exchange, out: &mut Outbox) {
-    if !cx.all_support(Capability::Release02) {
-        return;
-    }
     let Exchange { hellos, resolution, .. } = exchange;
     let era = |node: &NodeId| Some(ring_from_wire(hellos.get(node)?.copy.as_ref()?.era.as_ref()));
     let newest = resolution.holders.first().and_then(era);

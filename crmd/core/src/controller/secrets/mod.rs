@@ -16,7 +16,6 @@ use crm_messaging::proto::peer::{Receipt, Secret as SecretMessage};
 
 use super::commits::COMMIT_TIMEOUT;
 use super::context::Context;
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::receipts::{self, Receipts};
 use super::{Effect, Refusal, Reply, RequestId};
@@ -73,14 +72,6 @@ impl Secrets {
     ) {
         let key = (update.resource.clone(), update.parameter.clone());
         let known = self.vault.0.get(&key);
-        // Older releases count deleted secrets too, and would drop a new one without notice.
-        let is_too_many = known.is_none() && self.vault.0.len() >= COUNT_MAX;
-        if is_too_many && update.value.is_some() && !cx.all_support(Capability::Release02) {
-            let text = format!(
-                "a node with an older release counts deleted secrets toward the limit of {COUNT_MAX}; upgrade it first"
-            );
-            return out.refuse(client, Refusal::NotNow, text);
-        }
         if update.value.is_some() && !self.vault.has_room_for(&key) {
             let text = format!(
                 "there are {COUNT_MAX} secrets already, which is the limit; delete one with 'crm resource secret \
@@ -125,7 +116,7 @@ impl Secrets {
         out.push(Effect::KeepSecret(newest.clone()));
         match cx.cib.disk_error() {
             // As with a commit, a failed disk of another member must not block the change.
-            Some(_) if from != cx.local() => confirm(cx, from, change.request, out),
+            Some(_) if from != cx.local() => receipts::confirm(cx, from, change.request, out),
             _ => self.unconfirmed.entry(key).or_default().push((
                 newest.stamp_ms,
                 from,
@@ -157,7 +148,7 @@ impl Secrets {
                     );
                     out.refuse(client.id, Refusal::Unknown, text);
                 }
-                None => confirm(cx, from, request, out),
+                None => receipts::confirm(cx, from, request, out),
             }
         }
         self.unconfirmed.retain(|_, waiting| !waiting.is_empty());
@@ -181,10 +172,8 @@ impl Secrets {
             if client.receipts.take_if(|receipts| receipts.ring() != cx.ring()).is_some() {
                 out.send(Body::Secret(client.message.clone()));
             }
-            // Older releases send no receipt.
-            let is_safe = |it: &Receipts| if cx.all_support(Capability::Release04) { it.are_sufficient(cx) } else { it.has(cx.local()) };
             match () {
-                () if client.receipts.as_ref().is_some_and(is_safe) => out.reply(client.id, Reply::Done),
+                () if client.receipts.as_ref().is_some_and(|it| it.are_sufficient(cx)) => out.reply(client.id, Reply::Done),
                 () if cx.now.mono < client.until => return true,
                 () => out.refuse(client.id, Refusal::Unknown, "too few disks have confirmed the secret; check 'crm status', and repeat the command"),
             }
@@ -266,12 +255,6 @@ impl Vault {
         {
             self.0.remove(&key);
         }
-    }
-}
-
-fn confirm(cx: &Context, to: NodeId, request: u64, out: &mut Outbox) {
-    if to == cx.local() || cx.all_support(Capability::Release04) {
-        receipts::confirm(cx, to, request, out);
     }
 }
 

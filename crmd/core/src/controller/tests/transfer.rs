@@ -7,7 +7,6 @@ use bytes::Bytes;
 use crm_api::proto::{self, commit_request::Change};
 use crm_core::cib::Element;
 use crm_messaging::group::{NodeId, RingId, View};
-use crm_messaging::proto::peer::Hello;
 use crm_messaging::proto::peer::envelope::Body;
 
 use crate::controller::cib::replica::{Chain, Replica, empty_cib};
@@ -15,7 +14,7 @@ use crate::controller::membership::{Sizes, WINDOW};
 use crate::controller::testing::settings;
 use crate::controller::{Controller, Durable, Effect, Input, Now, Reply, Request, RequestId, wire};
 
-const SIZES: Sizes = Sizes { part: 2000, single: 60_000, transfer: 200_000 };
+const SIZES: Sizes = Sizes { part: 2000, transfer: 200_000 };
 const ALL: [u32; 3] = [1, 2, 3];
 
 #[derive(Default)]
@@ -23,8 +22,6 @@ struct Cluster {
     members: BTreeMap<u32, Controller>,
     /// What each disk has.
     disks: BTreeMap<u32, Replica>,
-    /// Members whose release knows no parts.
-    outdated: BTreeSet<u32>,
     view: BTreeSet<u32>,
     ring: u64,
     queue: VecDeque<(u32, Bytes)>,
@@ -35,9 +32,8 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn of(nodes: &[u32], outdated: &[u32]) -> Cluster {
-        let mut cluster =
-            Cluster { outdated: outdated.iter().copied().collect(), ..Cluster::default() };
+    fn of(nodes: &[u32]) -> Cluster {
+        let mut cluster = Cluster::default();
         cluster.form(nodes);
         cluster.run();
         cluster
@@ -108,20 +104,9 @@ impl Cluster {
     }
 
     fn send(&mut self, node: u32, data: Bytes) {
-        let data = match wire::decode(data.clone()).unwrap() {
-            Body::Hello(hello) if self.outdated.contains(&node) => {
-                wire::encode(Body::Hello(Hello { feature_level: 0, ..hello }))
-            }
-            Body::State(_) | Body::Rejoin(_) | Body::Part(_) => {
-                assert!(
-                    data.len() <= SIZES.single + 16,
-                    "the ring would drop {} bytes",
-                    data.len()
-                );
-                data
-            }
-            _ => data,
-        };
+        if let Some(Body::State(_) | Body::Rejoin(_) | Body::Part(_)) = wire::decode(data.clone()) {
+            assert!(data.len() <= SIZES.part + 32, "a message of {} bytes", data.len());
+        }
         self.queue.push_back((node, data));
     }
 
@@ -131,9 +116,7 @@ impl Cluster {
         let is_part = matches!(wire::decode(data.clone()), Some(Body::Part(_)));
         self.parts += usize::from(is_part);
         for node in self.view.clone() {
-            if !(is_part && self.outdated.contains(&node)) {
-                self.feed(node, Input::Message { from: NodeId(from), data: data.clone() });
-            }
+            self.feed(node, Input::Message { from: NodeId(from), data: data.clone() });
         }
         true
     }
@@ -207,7 +190,7 @@ fn create(path: &str, element: &str) -> String {
 
 #[test]
 fn a_state_larger_than_a_message_arrives_in_parts_however_long_that_takes() {
-    let mut cluster = Cluster::of(&[1, 2], &[]);
+    let mut cluster = Cluster::of(&[1, 2]);
     cluster.set("big", Some(100_000)).unwrap();
     cluster.form(&ALL);
     cluster.parts = 0;
@@ -227,7 +210,7 @@ fn a_state_larger_than_a_message_arrives_in_parts_however_long_that_takes() {
 
 #[test]
 fn a_new_view_restarts_a_transfer() {
-    let mut cluster = Cluster::of(&[1, 2], &[]);
+    let mut cluster = Cluster::of(&[1, 2]);
     cluster.set("big", Some(100_000)).unwrap();
     cluster.form(&ALL);
     cluster.parts = 0;
@@ -241,39 +224,26 @@ fn a_new_view_restarts_a_transfer() {
 }
 
 #[test]
-fn an_older_release_gets_a_single_message() {
-    let mut cluster = Cluster::of(&[1, 2], &[3]);
-    cluster.set("big", Some(40_000)).unwrap();
-    cluster.parts = 0;
+fn a_join_that_cannot_succeed_leaves_the_members_working() {
+    let mut cluster = Cluster::of(&[1, 2]);
+    cluster.set("big", Some(300_000)).unwrap();
     cluster.form(&ALL);
     cluster.run();
-    assert_eq!(cluster.parts, 0);
+    cluster.assert_in_sync(&[1, 2]);
+    assert!(cluster.warns_of("n3 cannot join, because the CIB is too large"));
+    cluster.add("still", 0).unwrap();
+    assert!(cluster.cib(2).find_id("still").is_some());
+    cluster.set("big", None).unwrap();
+    cluster.form(&[1, 2]);
+    cluster.form(&ALL);
+    cluster.run();
     cluster.assert_in_sync(&ALL);
-}
-
-#[test]
-fn a_join_that_cannot_succeed_leaves_the_members_working() {
-    for (outdated, bytes) in [(&[3][..], 100_000), (&[], 300_000)] {
-        let mut cluster = Cluster::of(&[1, 2], outdated);
-        cluster.set("big", Some(bytes)).unwrap();
-        cluster.form(&ALL);
-        cluster.run();
-        cluster.assert_in_sync(&[1, 2]);
-        assert!(cluster.warns_of("n3 cannot join, because the CIB is too large"));
-        cluster.add("still", 0).unwrap();
-        assert!(cluster.cib(2).find_id("still").is_some());
-        cluster.set("big", None).unwrap();
-        cluster.form(&[1, 2]);
-        cluster.form(&ALL);
-        cluster.run();
-        cluster.assert_in_sync(&ALL);
-        assert!(!cluster.warns_of("too large"));
-    }
+    assert!(!cluster.warns_of("too large"));
 }
 
 #[test]
 fn a_change_past_the_size_limit_is_refused_and_the_cib_can_be_made_smaller() {
-    let mut cluster = Cluster::of(&ALL, &[]);
+    let mut cluster = Cluster::of(&ALL);
     cluster.members.get_mut(&1).unwrap().commits.set_size_limit(100_000);
     cluster.add("large", 80_000).unwrap();
     let before = cluster.cib(1).clone();
@@ -295,7 +265,7 @@ fn a_change_past_the_size_limit_is_refused_and_the_cib_can_be_made_smaller() {
 
 #[test]
 fn commits_cannot_nest_the_cib_deeper_than_it_can_be_parsed() {
-    let mut cluster = Cluster::of(&ALL, &[]);
+    let mut cluster = Cluster::of(&ALL);
     cluster.add("p", 0).unwrap();
     let rules = |from: usize, to: usize, score: &str| {
         let innermost = format!("<expression id='e{to}' attribute='a' operation='defined'/>");
@@ -317,7 +287,7 @@ fn commits_cannot_nest_the_cib_deeper_than_it_can_be_parsed() {
 /// n1 and n2 acknowledge a commit and lose power `pause_ms` later. n2 comes back with an older copy of its disk, and
 /// forms a majority with n3 before n1 is back.
 fn restore_an_old_disk(pause_ms: u64) -> Cluster {
-    let mut cluster = Cluster::of(&ALL, &[]);
+    let mut cluster = Cluster::of(&ALL);
     cluster.add("first", 0).unwrap();
     let copy = cluster.disks[&2].clone();
     cluster.form(&[1, 2]);

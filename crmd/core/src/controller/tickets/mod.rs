@@ -20,7 +20,6 @@ use crm_messaging::proto::peer::{Receipt, TicketChange as Message};
 
 use super::commits::COMMIT_TIMEOUT;
 use super::context::{Context, StatusWriter};
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::receipts::{self, Receipts};
 use super::{Refusal, Reply, RequestId};
@@ -96,8 +95,7 @@ impl Tickets {
         message: &Message,
         out: &mut Outbox,
     ) {
-        let is_supported = cx.all_support(Capability::Release02);
-        let is_refused = is_supported && !cx.has_quorum() && needs_quorum(message);
+        let is_refused = !cx.has_quorum() && needs_quorum(message);
         let mut revoked = None;
         if !is_refused {
             let change = TicketChange {
@@ -108,10 +106,7 @@ impl Tickets {
                 now: message.time_s,
             };
             let before = cx.document().clone();
-            cx.update(|status| match is_supported {
-                true => revoked = status.record_ticket_change(&change, message.time_ms),
-                false => status.change_ticket(&change),
-            });
+            cx.update(|status| revoked = status.record_ticket_change(&change, message.time_ms));
             if tickets::find(cx.document(), change.ticket) != tickets::find(&before, change.ticket)
             {
                 let text = format!("the ticket {} has changed", message.ticket);
@@ -129,15 +124,13 @@ impl Tickets {
                 out.refuse(pending.client, Refusal::Unknown, unconfirmed(&message.ticket));
             } else if is_refused {
                 out.refuse(pending.client, Refusal::NotNow, no_quorum(&message.ticket));
-            } else if is_supported {
+            } else {
                 pending.receipts = Some(Receipts::new(cx.ring()));
                 (pending.was_applied, pending.stamp) = (true, revoked.unwrap_or(0));
                 self.pending.insert(message.request, pending);
-            } else {
-                out.reply(pending.client, Reply::Done);
             }
         }
-        if is_supported && !is_refused {
+        if !is_refused {
             receipts::confirm(cx, from, message.request, out);
         }
     }

@@ -409,7 +409,6 @@ impl Cluster {
             quorate: members.len() * 2 >= self.nodes as usize || members.contains(&NodeId(1)),
             members,
             expected: self.nodes,
-            minorities: true,
         };
         let mark = running.member.settle(view, &running.copy.mark);
         self.begin(node, mark);
@@ -627,7 +626,6 @@ fn alone(nodes: u32, evidence: DownEvidence) -> Option<Closed> {
         members: members.clone(),
         quorate: true,
         expected: nodes,
-        minorities: true,
     };
     member.enter(&members, &members);
     member.compare(&members.iter().map(|n| (*n, Claim::default())).collect());

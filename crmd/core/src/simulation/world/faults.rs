@@ -11,33 +11,21 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 
 use super::{Later, Ms, World};
+use crate::controller::hooks::LEVEL;
 use crate::controller::{Input, Reply, Request, RequestId, wire};
 use crate::watch::End;
 
-/// What the version before eras says that it knows.
-const OLD_FEATURES: &str = "3.16.1";
-
-/// A message as the version before eras would have written it.
-pub(super) fn without_eras(message: Bytes) -> Bytes {
-    let Some(mut body) = wire::decode(message.clone()) else { return message };
-    match &mut body {
-        Body::Hello(hello) => {
-            (hello.copy, hello.away, hello.num_updates) = (None, Vec::new(), None);
-            (hello.merges, hello.feature_level) = (false, 0);
-            hello.feature_set = OLD_FEATURES.into();
-        }
-        Body::State(state) => state.copy = None,
-        Body::Commit(commit) => commit.chain = Bytes::new(),
-        Body::Stored(stored) => (stored.era, stored.away) = (None, Vec::new()),
-        _ => return message,
-    }
-    wire::encode(body)
-}
-
 impl World {
-    /// Whether each node decides by eras.
-    pub fn eras(&self) -> Vec<bool> {
-        self.nodes.values().map(|n| n.inspect().uses_eras()).collect()
+    /// Gives a `Hello` the release of its sender. An earlier release accepts every member, so a node that stands for
+    /// one takes all others for its equals.
+    pub(super) fn with_level(&self, receiver: NodeId, input: Input) -> Input {
+        let Input::Message { from, data } = &input else { return input };
+        let Some(&level) = self.levels.get(from) else { return input };
+        let Some(Body::Hello(mut hello)) = wire::decode(data.clone()) else { return input };
+
+        hello.daemon_version = format!("0.{level}.0");
+        hello.feature_level = if self.levels.contains_key(&receiver) { LEVEL } else { level };
+        Input::Message { from: *from, data: wire::encode(Body::Hello(hello)) }
     }
 
     /// A client of `node` sets a permanent attribute: a commit. Returns the request's number.

@@ -59,10 +59,6 @@ impl<'a> Live<'a> {
 }
 
 impl DaemonRules for Live<'_> {
-    fn hide_remote_nodes(&self, input: &mut Element) {
-        remote::hide(self.cx, input);
-    }
-
     fn migrate_connections(&self, input: &mut Element) {
         remote::migrate_connections(self.cx, input);
     }
@@ -124,10 +120,6 @@ impl DaemonRules for Live<'_> {
 
     fn omit_on_newcomers(&self, selection: &mut Selection) -> Verdict {
         quorum::omit_on_newcomers(self.cx, selection)
-    }
-
-    fn omit_unsupported_remote_actions(&self, selection: &mut Selection) -> Verdict {
-        remote::omit_unsupported(self.cx, selection)
     }
 
     fn omit_restarts_after_migration(&self, selection: &mut Selection) -> Verdict {

@@ -25,25 +25,11 @@ use crm_core::model::status::remote_state::{Phase, RemoteState};
 use crm_core::model::status::{self, StatusMut, planning, remote_state};
 use crm_core::scalar::is_true;
 use crm_core::transition::{Action, ActionId, ActionKind, Graph, Presence};
-use crm_rules::actions::is_on_connection;
 use crm_rules::leases;
-use crm_rules::plan::{Selection, Verdict};
 
 use crate::controller::context::Context;
 use crate::controller::coordinator::remote::{ANNOUNCE, node_of};
 use crate::controller::remotes;
-
-/// Whether the plan has to do without remote nodes. This applies only in a cluster with a member that is too old for
-/// them, and only if none has been connected yet. Otherwise [`omit_unsupported`] protects that member.
-pub(super) fn are_hidden(cx: &Context) -> bool {
-    !cx.supports_remote_nodes()
-        && remote_state::all(cx.document()).all(|state| state.phase() == Phase::Unseen)
-}
-
-/// The states of the remote and guest nodes that the scheduler sees.
-fn visible_states(cx: &Context) -> Vec<RemoteState<'_>> {
-    if are_hidden(cx) { Vec::new() } else { remote_state::all(cx.document()).collect() }
-}
 
 /// Whether the member with this name cannot take orders, and its resources must not be recovered yet: it still has time
 /// to stop them (its lease), its daemon restarts, or it is offline and has left them running.
@@ -51,18 +37,11 @@ fn is_left_alone(cx: &Context, member: &str) -> bool {
     cx.node_named(member).is_some_and(|node| leases::is_left_alone(cx.document(), node))
 }
 
-/// The rule `hidden-remote-nodes`: removes remote and guest nodes until all members support them.
-pub(super) fn hide(cx: &Context, input: &mut Element) {
-    if are_hidden(cx) {
-        planning::remove_remote_nodes(input);
-    }
-}
-
 /// The rule `unconnected-remote-nodes`: adjusts the states of the nodes that no order can reach.
 ///
 /// Unseen guests lose their state here too. [`add_unseen_guests`] runs later, and gives them a new one.
 pub(super) fn show_unconnected(cx: &Context, input: &mut Element) {
-    for state in visible_states(cx) {
+    for state in remote_state::all(cx.document()) {
         let name = state.name();
         if state.phase() == Phase::Unseen {
             // An unseen node has a state only to record a fencing error. The scheduler would take it for clean.
@@ -130,9 +109,6 @@ pub(super) fn show_holds(cx: &Context, input: &mut Element) {
 pub(super) fn add_unseen_guests(cx: &Context, input: &mut Element) {
     let cib = cx.document();
     let Some(configuration) = cib.child("configuration") else { return };
-    if are_hidden(cx) {
-        return;
-    }
 
     for node in remote::nodes(configuration) {
         let is_guest = node.kind == remote::Kind::Guest;
@@ -147,7 +123,7 @@ pub(super) fn add_unseen_guests(cx: &Context, input: &mut Element) {
 /// Its connection would otherwise be stopped for the whole migration, and any plan made meanwhile would restart the
 /// guest for having active resources and no connection.
 pub(super) fn migrate_connections(cx: &Context, input: &mut Element) {
-    for container in visible_states(cx).into_iter().filter_map(RemoteState::container) {
+    for container in remote_state::all(cx.document()).filter_map(RemoteState::container) {
         migrate_connection(input, container);
     }
 }
@@ -236,15 +212,4 @@ fn needs_announcement(cx: &Context, action: &Action) -> bool {
     let fences = action.operation == "stonith" && action.meta("stonith_action") != Some("on");
     // Of the nodes that `node_of` returns, only guests are fenced by a pseudo action.
     changes_maintenance || (fences && node_of(cx, action).is_some())
-}
-
-/// The rule `unsupported-remote-nodes`: if remote nodes are in use and a member is too old for them, omits the
-/// actions that this member would misread. If they are hidden, the plan has no such actions.
-pub(super) fn omit_unsupported(cx: &Context, selection: &mut Selection) -> Verdict {
-    if cx.supports_remote_nodes() || are_hidden(cx) {
-        return Verdict::Complete;
-    }
-
-    selection.omit(|action| node_of(cx, action).is_some() || is_on_connection(action));
-    Verdict::Reduced
 }

@@ -14,7 +14,6 @@ use crm_core::model::status::remote_state::{self, Phase};
 use crm_core::scheduler::model::{Node, NodeKind, Resource, Role};
 use crm_core::scheduler::{self, Input};
 
-use super::remote::are_hidden;
 use crate::controller::context::Context;
 
 /// The meta attributes that keep a connection from starting, with the values that allow it.
@@ -34,10 +33,6 @@ pub(super) fn spare_remote_nodes(cx: &Context, input: &mut Element) {
         node.kind == remote::Kind::Remote && remote_state::phase(input, &node.name) == Phase::Unseen
     });
     if unseen.is_empty() {
-        return;
-    }
-    // The scheduler does not see remote nodes at all while a member is too old for them.
-    if are_hidden(cx) {
         return;
     }
     // Without `startup-fencing`, an unseen node is not fenced anyway.

@@ -146,11 +146,19 @@ impl Pair {
     }
 
     pub(super) fn send(&mut self, node: NodeId, mut message: Bytes) {
-        if self.setup.bug == Some(Bug::RulesOfRelease04)
+        if self.setup.bug == Some(Bug::ServiceIsNotReported)
             && let Some(Body::Hello(mut hello)) = wire::decode(message.clone())
         {
-            hello.feature_level = 4;
+            hello.activity = None;
+            hello.copy.iter_mut().for_each(|copy| copy.served_at_ms = 0);
             message = wire::encode(Body::Hello(hello));
+        }
+
+        if self.setup.bug == Some(Bug::BranchIsLost)
+            && let Some(Body::Rejoin(rejoin)) = wire::decode(message.clone())
+            && rejoin.branch.is_some()
+        {
+            return;
         }
 
         if self.setup.bug == Some(Bug::RestartIsNotRecognized)

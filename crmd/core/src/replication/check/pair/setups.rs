@@ -45,8 +45,10 @@ pub enum Bug {
     WaitsForever,
     /// The witness is not told that a node yields its vote.
     VoteIsNotYielded,
-    /// Each node takes the other for one of release 0.4, which ranks copies by their eras and excludes forks.
-    RulesOfRelease04,
+    /// A node does not report that it is serving, so copies are ranked by their eras alone.
+    ServiceIsNotReported,
+    /// A node whose commits have to be merged never sends them.
+    BranchIsLost,
     /// A daemon takes the request for a restart for a plain stop, so it accepts one that it cannot complete.
     RestartIsNotRecognized,
 }

@@ -247,7 +247,7 @@ fn a_last_node_must_wait_even_if_its_peer_is_off() {
 fn the_exclusion_of_a_fork_is_found() {
     let steps = [N1_IS_LAST, &[Commit(N1)], THEN_N2_IS_LAST, &[Commit(N2)]].concat();
     holds(Setup::two_node(Fencing::Racing), &steps, 0, 2);
-    violates(planted(Fencing::Racing, Bug::RulesOfRelease04), &steps, 2, EXCLUSION);
+    violates(planted(Fencing::Racing, Bug::BranchIsLost), &steps, 2, EXCLUSION);
 }
 
 /// The node that was stopped last has the latest era, and an acknowledged hold that the serving node has never seen.
@@ -256,7 +256,7 @@ fn a_returning_node_that_overrules_the_serving_one_is_found() {
     let setup = Setup::ignoring_quorum();
     let steps = [Fault(Stop(N1)), Hold(N2), Fault(PowerLoss(N2)), Start(N1)];
     holds(setup, &steps, 0, 1);
-    violates(Setup { bug: Some(Bug::RulesOfRelease04), ..setup }, &steps, 1, DISTURBANCE);
+    violates(Setup { bug: Some(Bug::ServiceIsNotReported), ..setup }, &steps, 1, DISTURBANCE);
 }
 
 /// The witness returns while n1 is the last node and n2 has booted behind a broken link.

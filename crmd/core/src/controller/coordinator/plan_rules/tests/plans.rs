@@ -1,13 +1,10 @@
 //! Plans for states that the simulations rarely reach, or in which a second rule hides the lack of the first.
 
 use crm_core::cib::{parse, restart};
-use crm_core::model::status::remote_state::Phase;
 use crm_core::model::status::{Standing, StatusMut};
 use crm_core::scalar::secret::DECLARED;
 use crm_core::scheduler::{Input, schedule};
 use crm_core::transition::{Action, ActionIx, Mark};
-use crm_messaging::proto::peer::Hello;
-use crm_messaging::proto::peer::envelope::Body;
 
 use super::super::*;
 use super::left_out;
@@ -18,7 +15,6 @@ use crate::controller::testing::*;
 const A: &str = "<primitive id='a' class='ocf' provider='heartbeat' type='Dummy'/>";
 const B: &str = "<primitive id='b' class='ocf' provider='heartbeat' type='Dummy'/>";
 const DEVICE: &str = "<primitive id='fence' class='stonith' type='fence_ipmilan'/>";
-const REMOTE: &str = "<primitive id='host' class='ocf' provider='pacemaker' type='remote'/>";
 const A_THEN_B: &str = "<rsc_order id='order' first='a' then='b'/>";
 
 /// The last operation of a resource on a node, and its exit code.
@@ -62,16 +58,6 @@ fn with_parameter(pair: &Element) -> String {
         "/>",
         &format!("><instance_attributes id='i'>{pair}</instance_attributes></primitive>"),
     )
-}
-
-/// Three members, of which one belongs to a release without remote nodes.
-fn with_older_member() -> Context {
-    let mut members = new_controllers(NO_FENCING);
-    install_altered(&mut members, &view(1, 3), |from, body| match body {
-        Body::Hello(hello) if from == N3 => Body::Hello(Hello { feature_level: 0, ..hello }),
-        body => body,
-    });
-    members.swap_remove(0).context
 }
 
 /// A plan after all rules. Its actions are named by their keys and nodes.
@@ -178,24 +164,6 @@ fn a_minority_stops_a_resource_whose_dependent_is_unreachable() {
     let plan = Plan::of(&with(context_after_loss(1, &[]), &[A, B, DEVICE], A_THEN_B, &records));
 
     assert!(plan.executes("a_stop_0 n1"));
-}
-
-#[test]
-fn no_remote_node_is_connected_beside_an_older_member() {
-    let plan = Plan::of(&with(with_older_member(), &[A, REMOTE], "", &[]));
-
-    assert!(plan.keys().contains(&"a_start_0"));
-    assert!(!plan.keys().iter().any(|key| key.starts_with("host_")), "{:?}", plan.keys());
-}
-
-#[test]
-fn a_remote_node_that_has_been_used_gets_no_orders_beside_an_older_member() {
-    for (cx, is_supported) in [(context(NO_FENCING), true), (with_older_member(), false)] {
-        let mut cx = with(cx, &[REMOTE], "", &[]);
-        cx.cib.tamper(|cib| StatusMut::new(cib).remote("host").set_phase(Phase::Stopped));
-
-        assert_eq!(Plan::of(&cx).executes("host_start_0 n1"), is_supported);
-    }
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Commits of shadow copies.
 
 use crm_core::cib::{Element, impose};
-use crm_core::model::change::with_resembling;
-use crm_core::model::ownership::{follow_holds, keep_records};
+use crm_core::model::change::{possible_renames, with_resembling};
+use crm_core::model::ownership::{Loss, follow_holds, keep_records};
 use crm_language::configuration::Configuration;
-use crm_language::draft::kept_records;
+use crm_language::draft::{kept_records, loss_message};
 
 use crate::access::shadow;
 use crate::changeset::Changeset;
@@ -16,6 +16,7 @@ impl Client<'_> {
     ///
     /// # Errors
     /// [`Error::Conflict`] if both have changed an object, unless the settings force the copy's version. A hold is no conflict.
+    /// Unless forced, the copy is also refused if a new ID would lose a hold or a secret.
     pub fn changeset_of_copy(
         &mut self,
         copy: &Element,
@@ -50,7 +51,19 @@ impl Client<'_> {
             None => {}
         }
         let renames = with_resembling(&shadow::renames_in(copy), current, wanted);
-        let kept = keep_records(&renames.applied_to(current), wanted);
+        let renamed = renames.applied_to(current);
+        if !self.settings.force
+            && let Some(loss) = Loss::find(&renamed, wanted, &possible_renames(&renamed, wanted))
+        {
+            let Loss { id, heir, .. } = loss;
+            let text = format!("not committed: {}", loss_message(&loss).text);
+            let help = format!(
+                "to rename it, run 'crm configure rename {id} {heir}' in a new copy; to replace it, commit with -F"
+            );
+            return Err(Reason::new(text).help(help).into());
+        }
+
+        let kept = keep_records(&renamed, wanted);
         kept_records(&kept).into_iter().for_each(|note| self.report(note));
         changeset.draft.now = Configuration::new(&document).with_renames(renames);
         Ok(changeset)

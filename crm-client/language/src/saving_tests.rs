@@ -84,8 +84,7 @@ fn configuration(text: &str) -> Configuration {
 
 fn apply(start: &Configuration, text: &str) -> Configuration {
     let files = vec![("file".into(), text.into())];
-    let declaration =
-        Declaration { files, prunes: true, allows_leftovers: false, is_preview: false };
+    let declaration = Declaration { files, prunes: true, deleted_later: None, is_preview: false };
     quietly(edited(start, |editing| editing.declare(&declaration).map(drop)))
 }
 

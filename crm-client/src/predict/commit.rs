@@ -106,7 +106,7 @@ fn rename_notes(
             "{id} restarts as {heir}, because its running instance cannot be taken over under another ID."
         ));
     }
-    if let Some((id, other)) = change::possible_rename(old, new, renames) {
+    if let Some((id, other)) = change::possible_renames(&renames.applied_to(old), new).first() {
         notes.push(format!(
             "{id} is removed, and {other} is a new resource without its holds and secrets. If you mean a rename, run \
              'crm configure rename {id} {other}' first."

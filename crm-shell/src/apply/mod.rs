@@ -85,7 +85,7 @@ fn run(session: &mut Session, request: &Request) -> Outcome {
     let read = |name: &String| Ok::<_, Failure>((name.clone(), read_text(name)?));
     let files = request.files.iter().map(read).collect::<Result<_, _>>()?;
     let declaration = Declaration {
-        allows_leftovers: false,
+        deleted_later: None,
         files,
         prunes: request.prunes,
         is_preview: request.is_dry_run,

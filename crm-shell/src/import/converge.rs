@@ -124,7 +124,7 @@ fn edit(editing: &mut Editing<'_>, wanted: &Wanted) -> draft::Result<()> {
     delete(editing, &wanted.removed, |kind| kind == Kind::Group)?;
     if !wanted.text.trim().is_empty() {
         editing.declare(&Declaration {
-            allows_leftovers: true,
+            deleted_later: Some(wanted.removed.clone()),
             files: vec![("the imported configuration".into(), wanted.text.clone())],
             prunes: false,
             is_preview: false,

@@ -7,14 +7,13 @@ use crm_core::model::ownership::{self, keep_holds_and_records};
 use crm_core::model::properties::names_of;
 use crm_core::scalar::secret::STORED;
 
-use super::load::{Loaded, distinct_names, keep_order};
+use super::load::{Loaded, distinct_names, keep_order, with_embedded};
 use super::recipients;
 use super::references::{self, Marks, Unreadable};
-use super::renames::Others;
 use super::{Editing, Result};
+use crate::Kind;
 use crate::configuration::Configuration;
 use crate::message::Message;
-use crate::{Kind, is_member};
 
 /// What the configuration is to be.
 pub struct Declaration {
@@ -22,8 +21,8 @@ pub struct Declaration {
     pub files: Vec<(String, String)>,
     /// Objects and properties that the files lack are deleted.
     pub prunes: bool,
-    /// Whether former members and twins may stay, because the caller deletes what it no longer wants.
-    pub allows_leftovers: bool,
+    /// The objects that the caller deletes afterwards, if it keeps track of them. Former members and twins may then stay.
+    pub deleted_later: Option<Vec<String>>,
     /// A secret that cannot be read is taken to be unchanged. The draft must then not be committed.
     pub is_preview: bool,
 }
@@ -77,15 +76,18 @@ impl Editing<'_> {
         declaration: &Declaration,
         declared: &mut Declared,
     ) -> Result<()> {
-        self.follow_renames(
-            &loaded,
-            if declaration.prunes { Others::Deleted } else { Others::MayBeRenamed },
-        );
+        if declaration.prunes {
+            self.follow_renames(&loaded, |_| true);
+        } else if let Some(deleted) = &declaration.deleted_later {
+            self.follow_renames(&loaded, |id| deleted.iter().any(|other| other == id));
+        }
+
         let before = self.draft.now.clone();
-        let mut names = distinct_names(&loaded)?;
-        let embedded =
-            loaded.iter().flat_map(|it| &it.statement.embedded).flat_map(Element::descendants);
-        names.extend(embedded.filter(|it| is_member(it)).filter_map(Element::id).map(String::from));
+        let names = with_embedded(distinct_names(&loaded)?, &loaded);
+        if !declaration.prunes {
+            self.refuse_renamed_containers(&loaded, &names)?;
+        }
+
         let loaded = whole_sets(&before, loaded, declaration.prunes, &mut self.messages);
         let locations = loaded.iter().filter(|it| it.statement.kind == Kind::Location);
         let locations: BTreeSet<String> = locations.map(Loaded::id).collect();
@@ -104,7 +106,7 @@ impl Editing<'_> {
         self.delete_stale_parts(&locations)?;
         self.messages.extend(recipients::lost(&before, &self.draft.now));
         self.messages.extend(dropped_secrets(&before, &self.draft.now));
-        if !declaration.allows_leftovers {
+        if declaration.deleted_later.is_none() {
             self.refuse_leftovers(&before, &names)?;
         }
         let mut marks = references::marks(before.root());
@@ -112,6 +114,8 @@ impl Editing<'_> {
         self.mark(marks, true);
         declared.overruled = ownership::contradicted_holds(before.root(), self.draft.now.root());
         self.draft.now.edit(|now| keep_holds_and_records(before.root(), now));
+        self.refuse_losses(&before, |id| names.contains(id))?;
+
         // Also those of objects that the files do not mention.
         let mut without = self.draft.now.root().clone();
         ownership::remove(&mut without, &[ownership::Kind::Hold]);

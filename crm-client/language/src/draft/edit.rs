@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use crm_core::cib::Element;
 use crm_core::model::change::Renames;
 
-use super::load::Loaded;
-use super::renames::Others;
+use super::load::{Loaded, with_embedded};
 use super::{Editing, Fault, Result};
 use crate::configuration::{Configuration, Object};
 use crate::message::Message;
-use crate::{Kind, Reference, Seen, Statement, is_member, normalized, same, secrets, unfit};
+use crate::{Kind, Reference, Seen, Statement, normalized, same, secrets, unfit};
 
 const NAME: &str = "edited text";
 
@@ -117,11 +116,7 @@ impl Editing<'_> {
             return Err(Fault::Exists.because(Message::error(text)));
         }
         let stated: BTreeSet<String> = loaded.iter().map(Loaded::id).collect();
-        // In XML, members are nested in their containers.
-        let embedded =
-            loaded.iter().flat_map(|l| &l.statement.embedded).flat_map(Element::descendants);
-        let mut kept = stated.clone();
-        kept.extend(embedded.filter(|e| is_member(e)).filter_map(Element::id).map(str::to_string));
+        let kept = with_embedded(stated.clone(), &loaded);
         // One that also has a statement of its own may have been edited in either.
         for item in &mut loaded {
             let is_repeated = |it: &Element| it.id().is_some_and(|id| stated.contains(id));
@@ -133,7 +128,7 @@ impl Editing<'_> {
             ids.iter().filter(|id| !kept.contains(*id) && !is_node(id)).cloned().collect();
         self.atomically(|this| {
             let renames = match this.is_live && !gone.is_empty() {
-                true => this.follow_renames(&loaded, Others::SomeDeleted(&gone)),
+                true => this.follow_renames(&loaded, |id| gone.iter().any(|other| other == id)),
                 false => Renames::default(),
             };
             gone.retain(|id| !renames.contains(id));
@@ -142,6 +137,7 @@ impl Editing<'_> {
                 this.refuse_lost_references(&loaded, &gone)?;
             }
 
+            let before = this.draft.now.clone();
             let now = &this.draft.now;
             let named = ids.iter().map(|id| renames.new_id(id));
             let named = named.flat_map(|id| [now.find(id), now.find_node(id)]).flatten();
@@ -157,7 +153,13 @@ impl Editing<'_> {
                 }
             })?;
             gone.retain(|id| this.draft.now.find(id).is_some());
-            this.delete(&gone)
+            this.delete(&gone)?;
+
+            if this.is_live && !gone.is_empty() {
+                // A copy that is added in the editor is deliberate.
+                this.refuse_losses(&before, |_| true)?;
+            }
+            Ok(())
         })
     }
 

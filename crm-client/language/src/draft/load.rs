@@ -9,7 +9,7 @@ use crm_core::model::ownership::{keep_holds_and_records, keep_records};
 
 use super::recipients;
 use super::references::{Marks, Origin, Unreadable};
-use super::renames::Others;
+use super::renames::is_dropped;
 use super::{Editing, Rejected, Result, consequences, kept_records, refused};
 use crate::configuration::{
     self, Added, Configuration, Object, kinds_with_competing_sets, references,
@@ -17,7 +17,9 @@ use crate::configuration::{
 use crate::message::{Message, Place, Source};
 use crate::notation::whole_of;
 use crate::written::LITERAL_DOCUMENT;
-use crate::{Content, Kind, Reference, SchemaVersion, Statement, Word, World as _, legacy, lines};
+use crate::{
+    Content, Kind, Reference, SchemaVersion, Statement, Word, World as _, is_member, legacy, lines,
+};
 
 /// What happens to the existing objects when others are loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,12 +179,10 @@ impl Editing<'_> {
 
     fn enter(&mut self, method: Method, mut loaded: Vec<Loaded>) -> Result<()> {
         let names = distinct_names(&loaded)?;
+        let defined = with_embedded(names.clone(), &loaded);
         let marks = self.fill_in_all(&mut loaded)?;
-        if self.is_live {
-            self.follow_renames(
-                &loaded,
-                if method == Method::Update { Others::OnlyAsMembers } else { Others::Deleted },
-            );
+        if self.is_live && method != Method::Update {
+            self.follow_renames(&loaded, |_| true);
         }
         let before = self.draft.now.clone();
         if self.is_live && method != Method::Update && loaded.is_empty() && !self.force {
@@ -211,6 +211,11 @@ impl Editing<'_> {
         }
         self.mark(marks, false);
         if self.is_live {
+            self.refuse_added_twins(&before, |id| {
+                is_dropped(id, &before, &self.draft.now, &defined)
+            })?;
+            self.refuse_losses(&before, |id| defined.contains(id))?;
+
             self.messages.extend(super::pass_holds(&before, &mut self.draft.now));
             let ended = keep_holds_and_records(before.root(), &mut self.draft.now.root().clone())
                 .join(", ");
@@ -404,6 +409,14 @@ pub(super) fn distinct_names(loaded: &[Loaded]) -> Result<BTreeSet<String>> {
         }
     }
     Ok(names)
+}
+
+/// Adds the IDs of the members that are defined within their containers, as in XML.
+pub(super) fn with_embedded(mut names: BTreeSet<String>, loaded: &[Loaded]) -> BTreeSet<String> {
+    let embedded = loaded.iter().flat_map(|item| &item.statement.embedded);
+    let members = embedded.flat_map(Element::descendants).filter(|part| is_member(part));
+    names.extend(members.filter_map(Element::id).map(String::from));
+    names
 }
 
 /// Sorts the loaded sets that compete for a value as they are in `before`, because their order decides it, and `show`

@@ -10,6 +10,8 @@ mod recipients;
 mod references;
 mod renames;
 #[cfg(test)]
+mod renames_test;
+#[cfg(test)]
 mod tests;
 mod verify;
 
@@ -21,6 +23,7 @@ use crm_core::model::ownership;
 pub use declare::{Declaration, Declared};
 pub use load::Method;
 pub use references::{Secret, SecretReader, visit_values};
+pub use renames::loss_message;
 pub use verify::{Checks, Verdict};
 
 use crate::Word;

@@ -1,29 +1,19 @@
-//! Statements that rename resources, and resources that statements would leave behind.
+//! Statements that give resources new IDs, and resources that statements would leave behind.
+//!
+//! A resource counts as renamed only if the user has asked for its deletion, as with `--prune`, and an added one manages
+//! the same thing. Any other new ID is a new resource, which is refused where that would do harm.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
-use crm_core::model::change::{self, Renames, Thing, Twins};
-
-use crm_core::model::ownership;
+use crm_core::model::change::{self, Renames, Twins};
+use crm_core::model::ownership::{self, Loss};
 
 use super::load::Loaded;
 use super::{Editing, Result};
+use crate::Kind;
 use crate::configuration::{Configuration, Object, references};
-use crate::message::Message;
-use crate::{Kind, is_member};
-
-/// What becomes of the resources that the statements do not mention.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Others<'a> {
-    Deleted,
-    /// These are deleted, and the rest stay.
-    SomeDeleted(&'a [String]),
-    /// They stay, unless a new one manages the same thing, and the statements replace everything that refers to them.
-    MayBeRenamed,
-    /// They stay, unless a new one for the same thing takes their place in a stated container.
-    OnlyAsMembers,
-}
+use crate::message::{Message, Severity};
 
 /// The stated resources as a configuration for [`change::resembling`].
 fn outline(current: &Configuration, loaded: &[Loaded]) -> Element {
@@ -44,7 +34,12 @@ fn outline(current: &Configuration, loaded: &[Loaded]) -> Element {
 
 impl Editing<'_> {
     /// Renames in the draft what the statements have under another ID, so that its holds and references follow.
-    pub(super) fn follow_renames(&mut self, loaded: &[Loaded], others: Others<'_>) -> Renames {
+    /// `is_deleted` says whether a resource is deleted if the statements lack it.
+    pub(super) fn follow_renames(
+        &mut self,
+        loaded: &[Loaded],
+        is_deleted: impl Fn(&str) -> bool,
+    ) -> Renames {
         let now = &self.draft.now;
         if loaded.iter().all(|it| it.statement.embedded.is_empty() && now.find(&it.id()).is_some())
         {
@@ -52,20 +47,93 @@ impl Editing<'_> {
         }
 
         let mut stated = outline(now, loaded);
-        let staying = match others {
-            Others::Deleted => Vec::new(),
-            Others::SomeDeleted(gone) => all_except(now, &stated, gone),
-            Others::MayBeRenamed | Others::OnlyAsMembers => {
-                bystanders(now, &stated, loaded, others)
-            }
-        };
-        staying.into_iter().for_each(|resource| stated.child_or_insert("resources").push(resource));
+        for resource in staying(now, &stated, is_deleted) {
+            stated.child_or_insert("resources").push(resource);
+        }
 
         let renames = change::resembling(now.root(), &stated);
         let notes = renames.iter().map(|(old, new)| format!("{old} is renamed to {new}"));
         self.messages.extend(notes.map(Message::info));
         self.draft.now.rename_resources(renames.clone());
         renames
+    }
+
+    /// Refuses an added primitive that looks like a deleted one, or like a copy of one that is not `is_stated`, and lacks a
+    /// hold or a secret of that one.
+    pub(super) fn refuse_losses(
+        &mut self,
+        before: &Configuration,
+        is_stated: impl Fn(&str) -> bool,
+    ) -> Result<()> {
+        let (old, new) = (before.root(), self.draft.now.root());
+        let mut pairs = change::possible_renames(old, new);
+        pairs.extend(change::copies(old, new).into_iter().filter(|(id, _)| !is_stated(id)));
+
+        match Loss::find(old, new, &pairs).as_ref().map(loss_message) {
+            Some(message) => self.refuse_unless_forced(message),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses an added primitive for the same thing as one that `is_left_over`. That cannot be forced: it is usually meant
+    /// as a rename, and would run the thing twice.
+    pub(super) fn refuse_added_twins(
+        &self,
+        before: &Configuration,
+        is_left_over: impl Fn(&str) -> bool,
+    ) -> Result<()> {
+        let is_added = |id: &str| before.find_resource(id).is_none();
+
+        for Twins { first, second, thing } in
+            change::new_twins(before.root(), self.draft.now.root())
+        {
+            let (old, new) = if is_added(first) { (second, first) } else { (first, second) };
+            if is_added(new) && is_left_over(old) {
+                let text = format!(
+                    "{new} would manage the same thing as {old}, which the files do not define: {thing}"
+                );
+                let help = format!(
+                    "{}; to have both, define both in the files",
+                    rename_or_delete(old, new)
+                );
+                return Err(Message::error(text).help(help).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a new group or clone for the members of one that is not `stated`.
+    pub(super) fn refuse_renamed_containers(
+        &self,
+        loaded: &[Loaded],
+        stated: &BTreeSet<String>,
+    ) -> Result<()> {
+        let now = &self.draft.now;
+        for item in loaded.iter().filter(|item| now.find(&item.id()).is_none()) {
+            let mut members = item.statement.members.iter();
+            let Some(container) = members.find_map(|member| now.find_resource(&member.id)?.parent)
+            else {
+                continue;
+            };
+
+            let (old, new) = (container.id().unwrap_or_default(), item.id());
+            if container.name() == item.statement.kind.tag() && !stated.contains(old) {
+                let text = format!("{new} has members of {old}, which the files do not define");
+                let help = format!(
+                    "to rename it, run 'crm configure rename {old} {new}' first; to replace it, add --prune"
+                );
+                return Err(Message::error(text).at(item.place()).help(help).into());
+            }
+        }
+        Ok(())
+    }
+
+    fn refuse_unless_forced(&mut self, error: Message) -> Result<()> {
+        if !self.force {
+            return Err(error.into());
+        }
+        self.messages.push(Message { severity: Severity::Warning, ..error });
+        Ok(())
     }
 
     /// Refuses an edit that deletes a resource which others still need, and adds another one. That is usually meant as a
@@ -146,8 +214,11 @@ impl Editing<'_> {
         before: &Configuration,
         stated: &BTreeSet<String>,
     ) -> Result<()> {
+        self.refuse_added_twins(before, |id| !stated.contains(id))?;
+
         let now = &self.draft.now;
         let dropped = dropped_member(before, now, stated);
+        // Existing resources become twins if their parameters or constraints change.
         let twin = || {
             change::new_twins(before.root(), now.root()).into_iter().find_map(|twins| {
                 let Twins { first, second, thing } = twins;
@@ -158,14 +229,35 @@ impl Editing<'_> {
         };
         let Some((id, text)) = dropped.or_else(twin) else { return Ok(()) };
         let help = format!(
-            "remove {id} with --prune or 'crm configure delete --force {id}', or define it in the files"
+            "remove {id} with --prune or 'crm configure delete --force {id}', or define it in the files; \
+             to give it a new ID, run 'crm configure rename' first"
         );
-        if !self.force {
-            return Err(Message::error(text).help(help).into());
-        }
-        self.messages.push(Message::warning(text).help(help));
-        Ok(())
+        self.refuse_unless_forced(Message::error(text).help(help))
     }
+}
+
+/// The refusal of a change that looks like a rename, but would lose something.
+pub fn loss_message(Loss { id, heir, what }: &Loss<'_>) -> Message {
+    let text = format!("{heir} looks like {id} under a new ID, but would not get {what}");
+    Message::error(text).help(rename_or_delete(id, heir))
+}
+
+fn rename_or_delete(old: &str, new: &str) -> String {
+    format!(
+        "to rename it, run 'crm configure rename {old} {new}' first; to replace it, run 'crm configure delete --force {old}' first"
+    )
+}
+
+/// Whether a member is not `stated`, and is left without a container.
+pub(super) fn is_dropped(
+    id: &str,
+    before: &Configuration,
+    now: &Configuration,
+    stated: &BTreeSet<String>,
+) -> bool {
+    !stated.contains(id)
+        && before.find_resource(id).is_some_and(|old| old.parent.is_some())
+        && now.find_resource(id).is_some_and(|new| new.parent.is_none())
 }
 
 /// A former member that is not `stated`, and is left without a container; and the sentence about it.
@@ -174,11 +266,8 @@ fn dropped_member<'a>(
     now: &Configuration,
     stated: &BTreeSet<String>,
 ) -> Option<(&'a str, String)> {
-    let is_loose = |id: &str| {
-        !stated.contains(id) && now.find_resource(id).is_some_and(|found| found.parent.is_none())
-    };
     before.objects().into_iter().find_map(|Object { id, parent, .. }| {
-        let container = parent.filter(|_| is_loose(id))?.id()?;
+        let container = parent.filter(|_| is_dropped(id, before, now, stated))?.id()?;
         Some((
             id,
             format!(
@@ -224,53 +313,14 @@ fn is_disabled(resource: &Object<'_>) -> bool {
     roles.any(|role| role.attr("value").is_some_and(|value| value.eq_ignore_ascii_case("Stopped")))
 }
 
-/// The resources that are neither stated nor `gone`, without their content.
-fn all_except(current: &Configuration, stated: &Element, gone: &[String]) -> Vec<Element> {
-    let defined = change::resources(stated);
-    let stays = |id: &str| !defined.contains_key(id) && gone.iter().all(|other| other != id);
-    let staying = change::resources(current.root()).into_iter().filter(|(id, _)| stays(id));
-    staying.map(|(id, resource)| Element::new(resource.name()).with("id", id)).collect()
-}
-
-/// The resources that belong to other files, as far as one can tell, without their content.
-fn bystanders(
+/// The resources that are neither stated nor deleted, without their content.
+fn staying(
     current: &Configuration,
     stated: &Element,
-    loaded: &[Loaded],
-    fate: Others<'_>,
+    is_deleted: impl Fn(&str) -> bool,
 ) -> Vec<Element> {
-    let (all, defined) = (change::resources(current.root()), change::resources(stated));
-    let parts = loaded.iter().flat_map(|it| it.statement.element.descendants());
-    let references = parts
-        .flat_map(|it| ["rsc", "with-rsc", "first", "then", "id"].map(|name| it.attr(name)))
-        .flatten();
-    let members = loaded.iter().flat_map(|it| &it.statement.members).map(|it| it.id.as_str());
-    let mentioned: BTreeSet<&str> =
-        references.chain(members).chain(defined.keys().copied()).collect();
-    let renames = change::resembling(current.root(), stated);
-    let restated = BTreeSet::from_iter(loaded.iter().map(Loaded::id));
-    // A constraint from another file shows that the resource belongs to that file.
-    let is_renamed = |id: &str| {
-        renames.contains(id)
-            && lasting_constraints(current, id).iter().all(|own| restated.contains(own))
-    };
-    let is_exclusive = |id: &str| all.get(id).is_some_and(|own| Thing::of(own, &all).is_some());
-    let mut others = Vec::new();
-    for top in current.root().child("resources").into_iter().flat_map(Element::children) {
-        let parts = || {
-            top.descendants()
-                .filter(|it| is_member(it) || it.id() == top.id())
-                .filter_map(|it| Some((it.id()?, it.name())))
-        };
-        let is_stated = parts().any(|(id, tag)| tag != "primitive" && defined.contains_key(id));
-        // Two fence devices may be equal.
-        let is_replaced = fate == Others::MayBeRenamed
-            && parts().all(|(id, _)| mentioned.contains(id) || is_renamed(id))
-            && change::primitives(top).any(|id| mentioned.contains(id) || is_exclusive(id));
-        let stays = |(id, _): &(&str, &str)| {
-            !defined.contains_key(id) && (mentioned.contains(id) || !(is_stated || is_replaced))
-        };
-        others.extend(parts().filter(stays).map(|(id, tag)| Element::new(tag).with("id", id)));
-    }
-    others
+    let defined = change::resources(stated);
+    let all = change::resources(current.root()).into_iter();
+    let staying = all.filter(|(id, _)| !defined.contains_key(id) && !is_deleted(id));
+    staying.map(|(id, resource)| Element::new(resource.name()).with("id", id)).collect()
 }

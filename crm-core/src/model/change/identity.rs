@@ -41,6 +41,10 @@ impl Identity {
         Identity::of(resources.get(id)?, resources)
     }
 
+    pub(super) fn has_parameters(&self) -> bool {
+        !self.parameters.is_empty()
+    }
+
     /// Whether two primitives have the same agent.
     pub fn has_agent_of(&self, other: &Identity) -> bool {
         self.class == other.class && self.provider == other.provider && self.kind == other.kind

@@ -35,7 +35,7 @@ use std::collections::BTreeSet;
 pub use definition::REMOVED;
 pub use identity::Identity;
 pub use rename::{Renames, Trail};
-pub use resemblance::{possible_rename, resembling, with_resembling};
+pub use resemblance::{copies, possible_renames, resembling, with_resembling};
 pub use takeover::ignoring_their_ids;
 pub use thing::{Thing, Twins, new_twins, twins};
 pub use tree::{Resources, primitives, resources};

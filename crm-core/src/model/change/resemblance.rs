@@ -4,11 +4,14 @@
 //! here. [`carry_out`](super::carry_out) never infers a rename: it follows only those that a commit states.
 //!
 //! A resource is *gone* if only the old configuration has it, and *added* if only the new one has it. Its *heir* is the
-//! added resource that it is renamed to. There are two levels of certainty:
+//! added resource that it is renamed to. There are three levels of certainty:
 //!
 //! - [`resembling`] finds the renames that are certain enough to be stated. The two primitives must manage the same
 //!   [`Thing`], which is something that exists only once, such as an IP address or a mount point.
-//! - [`possible_rename`] finds a pair that only has the same agent, or the same [`Identity`] (agent and parameters).
+//! - [`possible_renames`] finds the pairs that only have the same agent, or the same [`Identity`] (agent and parameters).
+//! - [`copies`] finds added primitives with the identity of one that is not gone.
+//!
+//! The last two are never followed. They are a reason to warn, or to refuse a change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -173,48 +176,62 @@ pub fn with_resembling(stated: &Renames, old: &Element, new: &Element) -> Rename
     renames
 }
 
-/// A gone primitive and an added one with the same agent, which the author may have meant as a rename. A pair with
-/// equal parameters is preferred. The known `renames` are left out.
-pub fn possible_rename<'a>(
-    old: &'a Element,
-    new: &'a Element,
-    renames: &Renames,
-) -> Option<(&'a str, &'a str)> {
+/// Pairs of a gone primitive and an added one with the same agent, which the author may have meant as renames. Those with
+/// equal parameters come first. The known renames must have been applied to `old`.
+pub fn possible_renames<'a>(old: &'a Element, new: &'a Element) -> Vec<(&'a str, &'a str)> {
     let before = resources(old);
     let after = resources(new);
-    let gone = unmatched_primitives(&before, &after, renames);
-    let added = unmatched_primitives(&after, &before, &renames.inverse());
+    let mut gone = unmatched_primitives(old, &before, &after);
+    let mut added = unmatched_primitives(new, &after, &before);
 
-    for (identity, &id) in &gone {
-        if let Some(&heir) = added.get(identity) {
-            return Some((id, heir));
-        }
-    }
+    let mut pairs = take_pairs(&mut gone, &mut added, Identity::eq);
 
-    for (identity, &id) in &gone {
-        // If the thing is known, `resembling` would have paired this primitive with an added one for the same thing.
-        // The same agent is then no hint: two IPaddr2 with different addresses are two resources. The thing of a
-        // systemd unit is always known: it is the unit itself.
-        if Thing::of(before[id], &before).is_some() {
-            continue;
-        }
-
-        let with_same_agent = added.iter().find(|(other, _)| other.has_agent_of(identity));
-        if let Some((_, &heir)) = with_same_agent {
-            return Some((id, heir));
-        }
-    }
-    None
+    // If the thing is known, the same agent is no hint: two IPaddr2 with different addresses are two resources.
+    gone.retain(|(_, id)| Thing::of(before[id], &before).is_none());
+    pairs.extend(take_pairs(&mut gone, &mut added, Identity::has_agent_of));
+    pairs
 }
 
-/// The IDs of the primitives in `side` that are neither in `other_side` nor renamed, by their identity.
-fn unmatched_primitives<'a>(
-    side: &Resources<'a>,
-    other_side: &Resources<'_>,
-    renames: &Renames,
-) -> BTreeMap<Identity, &'a str> {
-    side.iter()
-        .filter(|(id, _)| !other_side.contains_key(*id) && !renames.contains(id))
-        .filter_map(|(id, resource)| Some((Identity::of(resource, side)?, *id)))
+/// Pairs of a primitive that stays, and an added one with the same agent and parameters. Those without parameters are
+/// left out, because a configuration often has several of them.
+pub fn copies<'a>(old: &'a Element, new: &'a Element) -> Vec<(&'a str, &'a str)> {
+    let before = resources(old);
+    let after = resources(new);
+    let mut added = BTreeMap::from_iter(unmatched_primitives(new, &after, &before));
+    added.retain(|identity, _| identity.has_parameters());
+
+    let staying = in_order(old).filter(|(id, _)| after.contains_key(id));
+    staying
+        .filter_map(|(id, resource)| Some((id, *added.get(&Identity::of(resource, &before)?)?)))
         .collect()
+}
+
+/// The identities and IDs of the primitives of a configuration that are not among `others`, in document order.
+fn unmatched_primitives<'a>(
+    configuration: &'a Element,
+    own: &Resources<'_>,
+    others: &Resources<'_>,
+) -> Vec<(Identity, &'a str)> {
+    in_order(configuration)
+        .filter(|(id, _)| !others.contains_key(id))
+        .filter_map(|(id, resource)| Some((Identity::of(resource, own)?, id)))
+        .collect()
+}
+
+/// Takes each gone primitive out of its list together with the first added one that matches it.
+fn take_pairs<'a>(
+    gone: &mut Vec<(Identity, &'a str)>,
+    added: &mut Vec<(Identity, &'a str)>,
+    matches: fn(&Identity, &Identity) -> bool,
+) -> Vec<(&'a str, &'a str)> {
+    let mut pairs = Vec::new();
+    gone.retain(|(identity, id)| {
+        let Some(position) = added.iter().position(|(other, _)| matches(identity, other)) else {
+            return true;
+        };
+        let (_, heir) = added.remove(position);
+        pairs.push((*id, heir));
+        false
+    });
+    pairs
 }

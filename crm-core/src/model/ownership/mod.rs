@@ -10,6 +10,7 @@
 //! of other renames applies them to the current configuration first.
 
 pub mod conflict;
+mod loss;
 mod purpose;
 mod recognize;
 pub mod replicated;
@@ -17,6 +18,7 @@ pub mod replicated;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+pub use self::loss::Loss;
 pub use self::purpose::Purpose;
 use super::change::rename;
 use super::change::resemblance::resembling;

@@ -186,7 +186,7 @@ pub fn apply(call: &Call, options: Options, request: ApplyRequest) -> Result<App
         write.watch = Watch::RollBack(time.ok_or_else(wrong)?);
     }
     let declaration = Declaration {
-        allows_leftovers: false,
+        deleted_later: None,
         files: vec![("the text".into(), request.text)],
         prunes: request.prune,
         is_preview: false,

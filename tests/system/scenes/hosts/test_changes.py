@@ -79,7 +79,8 @@ class Changes(FilesTest):
         self.one.run("crm -w resource ban db node1")
         incidents = self.one.attempt("crm incident").stdout
         renamed = DB.replace(" fs ", " db-fs ").replace(" store ", " server ").replace(" db ", " shop ")
-        self.assertIn("cli-ban-shop-on-node1", self.apply(renamed, "--wait --no-disruption"))
+        self.assertIn("'crm configure rename db shop'", self.apply(renamed, "", 1))
+        self.assertIn("cli-ban-shop-on-node1", self.apply(renamed, "--prune --wait --no-disruption"))
         self.assertEqual(self.one.attempt("crm incident").stdout.count("\n"), incidents.count("\n"))
         self.assertIn("renaming app restarts it", self.one.run("crm -w configure rename app job 2>&1"))
         self.one.run("crm -w resource refresh; crm -w resource clear shop; crm cluster health")

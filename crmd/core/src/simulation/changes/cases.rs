@@ -3,7 +3,7 @@
 use crm_api::proto::SecretUpdate;
 use crm_client::access::Access as _;
 use crm_client::{Changeset, Edit};
-use crm_language::draft::Declaration;
+use crm_language::draft::{Declaration, Method};
 
 use super::*;
 use crate::controller::Request;
@@ -44,7 +44,7 @@ impl Connection<'_> {
         let mut changeset = Changeset::new(self.cib()?);
         let files = vec![("file".into(), text.into())];
         let declaration =
-            Declaration { allows_leftovers: false, files, prunes: false, is_preview: false };
+            Declaration { deleted_later: None, files, prunes: false, is_preview: false };
         Client::new(self).declare(&mut changeset, &declaration)?;
         self.execute(&changeset, Watch::No, Terms::default());
         self.0.rest();
@@ -71,12 +71,49 @@ fn a_resource_with_equal_parameters_is_a_new_one() {
     let world = &mut cluster(2, 1);
     let mut cluster = Connection(world, NodeId(1));
     cluster.settle(&[], &worker("mail", "queue"));
-    cluster.act(&Action::Stop(vec!["mail".into()]));
-    cluster.0.rest();
 
     let outlook = cluster.settle(&[], &worker("billing", "queue"));
-    assert_eq!(cluster.steps(), ["start queue as billing"]);
+    assert_eq!(cluster.steps(), ["stop queue as mail", "start queue as billing"]);
     assert!(outlook.text(false).contains("'crm configure rename mail billing'"));
+}
+
+#[test]
+fn a_new_id_that_would_lose_a_hold_is_refused_until_it_is_stated() {
+    let world = &mut cluster(2, 1);
+    let mut cluster = Connection(world, NodeId(1));
+    cluster.settle(&[], &worker("mail", "queue"));
+    cluster.act(&Action::Stop(vec!["mail".into()]));
+    cluster.0.rest();
+    let text = worker("billing", "queue");
+
+    let mut copy = cluster.cib().unwrap();
+    let primitive = copy.find_id_mut("mail").unwrap();
+    primitive.set_attr("id", "billing");
+    primitive.retain(|part| part.name() != "meta_attributes");
+
+    let mut refusals = vec![
+        cluster.add(&text).err(),
+        cluster.edit("mail", text.clone()).err(),
+        Client::new(&mut cluster).changeset_of_copy(&copy, None).err(),
+    ];
+    for method in [Method::Update, Method::Replace, Method::Push] {
+        let mut draft = Changeset::new(cluster.cib().unwrap()).draft;
+        let loaded = Client::new(&mut cluster).editing(&mut draft, |editing| {
+            editing.load_text("file", format!("{BASE}{text}"), method)
+        });
+        assert_eq!(draft.now.root(), draft.start.root());
+        refusals.push(loaded.err());
+    }
+    for refusal in refusals {
+        let refusal = refusal.unwrap().to_message().text;
+        assert!(
+            refusal.ends_with("would not get the hold target-role=Stopped of mail"),
+            "{refusal}"
+        );
+    }
+
+    cluster.settle(&[("mail", "billing")], &text);
+    assert_eq!(cluster.steps(), [""; 0]);
 }
 
 #[test]
@@ -98,10 +135,14 @@ fn a_file_without_pruning_removes_nothing() {
 
     cluster.add(&proxy("b", "n1")).unwrap();
     cluster.add("primitive w2 ocf:site:Worker params queue=mail").unwrap();
+    cluster.add("primitive shop ocf:site:mysql params instance=shop").unwrap();
+    cluster.add("primitive blog ocf:site:mysql params instance=blog").unwrap();
     let refusal = cluster.add(&mount("other", "d")).unwrap_err().to_message().text;
 
     let cib = cluster.cib().unwrap();
-    assert!(["a", "b", "w1", "w2", "fs"].iter().all(|id| cib.find_id(id).is_some()));
+    assert!(
+        ["a", "b", "w1", "w2", "fs", "shop", "blog"].iter().all(|id| cib.find_id(id).is_some())
+    );
     assert!(refusal.contains("other would manage the same thing as fs"), "{refusal}");
 }
 
@@ -111,9 +152,10 @@ fn a_mount_that_is_renamed_and_changed_in_a_file_exists_once() {
     let mut cluster = Connection(world, NodeId(1));
     let file = |id: &str| mount(id, "d") + &format!("location home {id} 1: n1\n");
     cluster.settle(&[], &file("fs"));
-    cluster.0.things.steps.clear();
+    let changed = file("web-fs").replace("manages", "options=noatime manages");
 
-    cluster.add(&file("web-fs").replace("manages", "options=noatime manages")).unwrap();
+    assert!(cluster.add(&changed).is_err(), "a file without pruning removes nothing");
+    cluster.settle(&[], &changed);
     assert_eq!(cluster.steps(), ["stop d as web-fs", "start d as web-fs"]);
     assert!(cluster.cib().unwrap().child("configuration").unwrap().find_id("fs").is_none());
 }

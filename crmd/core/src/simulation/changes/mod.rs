@@ -78,7 +78,7 @@ impl Case {
         let removes =
             |it: &Edit| matches!(it, Edit::RemoveMember | Edit::RemoveService | Edit::RemoveStack);
         let is_gone = |member: &site::Member| self.new.members().all(|heir| heir.id != member.id);
-        let prunes = self.old.members().any(|member| is_gone(member) && !member.is_known);
+        let prunes = self.old.members().any(is_gone) || !self.old.renames(&self.new).is_empty();
         match route {
             Route::Batch => !self.edits.contains(&Edit::Break),
             // Only the command can say that an ID passes to another resource.

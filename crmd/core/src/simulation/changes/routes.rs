@@ -73,7 +73,7 @@ impl Connection<'_> {
         renames.iter().for_each(|(old, new)| changeset.draft.rename(old, new).unwrap());
         let files = vec![("file".into(), text)];
         let declaration =
-            Declaration { allows_leftovers: false, files, prunes: true, is_preview: false };
+            Declaration { deleted_later: None, files, prunes: true, is_preview: false };
         Client::new(self).declare(&mut changeset, &declaration).unwrap();
         changeset
     }
@@ -109,7 +109,7 @@ impl Connection<'_> {
             }
             _ => {
                 let declaration = Declaration {
-                    allows_leftovers: false,
+                    deleted_later: None,
                     files: vec![("file".into(), text)],
                     prunes: route != Route::Apply,
                     is_preview: false,

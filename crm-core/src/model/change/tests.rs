@@ -123,6 +123,47 @@ fn twins_are_resources_for_one_thing_that_can_meet() {
 }
 
 #[test]
+fn a_stated_default_does_not_hide_a_twin() {
+    for (agent, parameter, expected) in [
+        ("crm:mysql", "datadir=/var/lib/mysql/", 1),
+        ("crm:mysql", "datadir=/srv/mysql", 0),
+        ("nginx", "configfile=/etc/nginx/nginx.conf", 1),
+        ("nginx", "configfile=/etc/nginx/shop.conf", 0),
+    ] {
+        let resources = ocf("a", agent, "") + &ocf("b", agent, parameter);
+
+        assert_eq!(twins(&configuration(&resources, "")).len(), expected, "{parameter}");
+    }
+}
+
+#[test]
+fn rules_and_an_opt_in_cluster_keep_servers_apart() {
+    let count = |is_symmetric: bool, constraints: &str| {
+        let rest = format!(
+            "<crm_config><cluster_property_set><nvpair name='{}' value='{is_symmetric}'/></cluster_property_set></crm_config>\
+             <nodes><node uname='n1'/><node uname='n2'/></nodes><constraints>{constraints}</constraints>",
+            crate::model::properties::name::SYMMETRIC
+        );
+        twins(&configuration(&(ocf("a", "nginx", "") + &ocf("b", "nginx", "")), &rest)).len()
+    };
+    let pin = |id: &str, node: &str| {
+        format!(
+            "<rsc_location rsc='{id}'><rule score='-INFINITY'>\
+             <expression attribute='#uname' operation='ne' value='{node}'/></rule></rsc_location>"
+        )
+    };
+    let enable =
+        |id: &str, node: &str| format!("<rsc_location rsc='{id}' node='{node}' score='0'/>");
+
+    assert_eq!(count(true, &(pin("a", "n1") + &pin("b", "n2"))), 0);
+    assert_eq!(count(true, &(pin("a", "n1") + &pin("b", "n1"))), 1);
+    assert_eq!(count(true, &(pin("a", "n1") + &pin("b", "n2")).replace("#uname", "rack")), 1);
+    assert_eq!(count(false, &(enable("a", "n1") + &enable("b", "n2"))), 0);
+    assert_eq!(count(false, &(enable("a", "n1") + &enable("b", "n1"))), 1);
+    assert_eq!(count(true, &(enable("a", "n1") + &enable("b", "n2"))), 1);
+}
+
+#[test]
 fn a_site_agent_with_a_known_name_is_only_a_reason_to_wait() {
     let shop = ocf("shop", "site:mysql", "instance=shop");
     let blog = ocf("blog", "site:mysql", "instance=blog");

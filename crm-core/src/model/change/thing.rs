@@ -17,7 +17,19 @@ use super::tree::{Resources, in_order, primitives, resources, section, template_
 use crate::agents::{Database, Facts, Manages};
 use crate::cib::Element;
 use crate::cib::attributes::value_in;
+use crate::model::properties::{self, name};
+use crate::scalar::parse_bool;
 use crate::scalar::secret::STORED;
+
+/// The `datadir` of the MySQL agents, if none is set.
+const DEFAULT_MYSQL_DATA: &str = "/var/lib/mysql";
+/// The `configfile` of the web servers' agents, if none is set.
+const DEFAULT_WEB_FILES: [&str; 4] = [
+    "/etc/nginx/nginx.conf",
+    "/etc/apache2/apache2.conf",
+    "/etc/apache2/httpd.conf",
+    "/etc/httpd/conf/httpd.conf",
+];
 
 /// What a primitive starts and stops. Addresses and paths are normalized, so different spellings compare as equal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +57,27 @@ impl Thing {
     pub fn of(primitive: &Element, resources: &Resources<'_>) -> Option<Thing> {
         let Identity { class, provider, kind, .. } = Identity::of(primitive, resources)?;
         let is_unknown = Facts::of_name(&class, &provider, &kind).manages == Manages::Unknown;
-        if class == "ocf" && is_unknown { None } else { Thing::presumed(primitive, resources) }
+        if class == "ocf" && is_unknown {
+            return None;
+        }
+        Thing::presumed(primitive, resources).map(Thing::with_defaults)
+    }
+
+    /// Makes a server that relies on its agent's default equal to one that states it.
+    fn with_defaults(self) -> Thing {
+        match self {
+            Thing::Server(kind, _)
+                if Facts::presumed(&kind).manages == Manages::Database(Database::MySql) =>
+            {
+                Thing::DataDirectory(DEFAULT_MYSQL_DATA.into())
+            }
+            Thing::Server(kind, Some(file))
+                if DEFAULT_WEB_FILES.iter().any(|default| file == Path::new(default)) =>
+            {
+                Thing::Server(kind, None)
+            }
+            other => other,
+        }
     }
 
     /// As [`of`](Self::of), but an agent of an unknown provider is [presumed](Facts::presumed) to be a copy of the known
@@ -268,7 +300,7 @@ fn parameter<'a>(resources: &Resources<'a>, id: &str, name: &str) -> Option<&'a 
     Parameters::of(resources.get(id)?, resources)?.get(name)
 }
 
-/// Whether constraints without rules or sets keep two primitives from ever sharing a node.
+/// Whether constraints without sets keep two primitives from ever sharing a node.
 fn are_kept_apart(
     configuration: &Element,
     resources: &Resources<'_>,
@@ -279,7 +311,9 @@ fn are_kept_apart(
     let first_ids = with_containers(first, resources);
     let second_ids = with_containers(second, resources);
 
-    let has_anti_colocation = prohibitions(configuration).any(|colocation| {
+    let mut prohibitions =
+        section(configuration, "constraints").filter(|constraint| is_prohibition(constraint));
+    let has_anti_colocation = prohibitions.any(|colocation| {
         separates(colocation, &first_ids, &second_ids)
             || separates(colocation, &second_ids, &first_ids)
     });
@@ -287,11 +321,13 @@ fn are_kept_apart(
         return true;
     }
 
-    // Otherwise, every node has to ban at least one of the two.
-    let either_ids: BTreeSet<&str> = first_ids.union(&second_ids).copied().collect();
-    let has_nodes = section(configuration, "nodes").next().is_some();
-    has_nodes
-        && section(configuration, "nodes").all(|node| bans_any(configuration, node, &either_ids))
+    // Otherwise, every node has to exclude at least one of the two.
+    let nodes =
+        Vec::from_iter(section(configuration, "nodes").filter_map(|node| node.attr("uname")));
+    let excludes_one = |node: &&str| {
+        excludes(configuration, node, &first_ids) || excludes(configuration, node, &second_ids)
+    };
+    !nodes.is_empty() && nodes.iter().all(excludes_one)
 }
 
 /// The IDs of a primitive and of the containers that it is in.
@@ -303,14 +339,15 @@ fn with_containers<'a>(id: &str, resources: &Resources<'a>) -> BTreeSet<&'a str>
         .collect()
 }
 
-/// The constraints with the score `-INFINITY` that are not limited to a role.
-fn prohibitions(configuration: &Element) -> impl Iterator<Item = &Element> {
-    section(configuration, "constraints").filter(|constraint| {
-        let is_limited_to_role = ["role", "rsc-role", "with-rsc-role"]
-            .iter()
-            .any(|name| constraint.attr(name).is_some_and(|role| role != "Started"));
-        constraint.attr("score") == Some("-INFINITY") && !is_limited_to_role
-    })
+/// Whether a constraint or a rule has the score `-INFINITY`, and is not limited to a role.
+fn is_prohibition(element: &Element) -> bool {
+    element.attr("score") == Some("-INFINITY") && !is_limited_to_role(element)
+}
+
+fn is_limited_to_role(element: &Element) -> bool {
+    ["role", "rsc-role", "with-rsc-role"]
+        .iter()
+        .any(|name| element.attr(name).is_some_and(|role| role != "Started"))
 }
 
 /// Whether a prohibition is a colocation of one of the resources `ids` with one of `with_ids`.
@@ -318,11 +355,60 @@ fn separates(prohibition: &Element, ids: &BTreeSet<&str>, with_ids: &BTreeSet<&s
     refers_to(prohibition, "rsc", ids) && refers_to(prohibition, "with-rsc", with_ids)
 }
 
-/// Whether a location constraint bans one of the resources `ids` from a node.
-fn bans_any(configuration: &Element, node: &Element, ids: &BTreeSet<&str>) -> bool {
-    prohibitions(configuration)
-        .filter(|location| location.attr("node") == node.attr("uname"))
-        .any(|location| refers_to(location, "rsc", ids))
+/// Whether a primitive can never run on a node: a location bans it, or the cluster is opt-in and no location enables it.
+/// `ids` are the primitive and its containers.
+fn excludes(configuration: &Element, node: &str, ids: &BTreeSet<&str>) -> bool {
+    let mut may_be_enabled = !is_opt_in(configuration);
+
+    for location in section(configuration, "constraints").filter(|it| it.name() == "rsc_location") {
+        // A pattern or a set may include the primitive.
+        let is_named = refers_to(location, "rsc", ids);
+        if !is_named && location.attr("rsc").is_some() {
+            continue;
+        }
+
+        let plain = location.attr("node").map(|name| (location, Some(name == node)));
+        let rules = location.children_named("rule").map(|rule| (rule, selects(rule, node)));
+        for (scored, is_selected) in plain.into_iter().chain(rules) {
+            let bans = is_prohibition(scored) && !is_limited_to_role(location);
+            if is_named && bans && is_selected == Some(true) {
+                return true;
+            }
+            may_be_enabled |= is_selected != Some(false);
+        }
+    }
+    !may_be_enabled
+}
+
+fn is_opt_in(configuration: &Element) -> bool {
+    let section = configuration.child(properties::SECTION);
+    let value =
+        section.and_then(|section| value_in(section, "cluster_property_set", name::SYMMETRIC));
+    value.and_then(parse_bool) == Some(false)
+}
+
+/// Whether a rule selects a node. `None` if that depends on more than the node's name.
+fn selects(rule: &Element, node: &str) -> Option<bool> {
+    let mut results = Vec::new();
+    for expression in rule.children() {
+        if expression.attr("attribute") != Some("#uname") {
+            return None;
+        }
+
+        let is_equal = expression.attr("value")?.eq_ignore_ascii_case(node);
+        results.push(match expression.attr("operation")? {
+            "eq" => is_equal,
+            "ne" => !is_equal,
+            _ => return None,
+        });
+    }
+
+    match rule.attr("boolean-op") {
+        // A reference to another rule has no expressions.
+        _ if results.is_empty() => None,
+        Some("or") => Some(results.contains(&true)),
+        _ => Some(!results.contains(&false)),
+    }
 }
 
 fn refers_to(constraint: &Element, attribute: &str, ids: &BTreeSet<&str>) -> bool {

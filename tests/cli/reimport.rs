@@ -230,26 +230,21 @@ fn a_link_local_address_does_not_identify_an_instance() {
 }
 
 #[test]
-fn a_cluster_of_release_0_2_keeps_a_resource_for_each_address() {
-    let file = |addresses| instance("VI_1", 51, "eth0", addresses, "");
+fn a_cluster_that_release_0_2_has_imported_is_refused_with_the_step_that_converts_it() {
+    let file = instance("VI_1", 51, "eth0", "192.0.2.101/24 192.0.2.102/24 192.0.2.103/24", "");
     let cluster = Cluster::new();
     cluster.load(include_str!("../support/imported-by-0.2.crm"), &[]);
-    // The same file only adds the placeholder.
-    let same = cluster.import("n1", &file("192.0.2.101/24 192.0.2.102/24 192.0.2.103/24"));
-    assert_eq!(Vec::from_iter(same.primitives().map(|it| &*it.id)), ["VI_1-vrrp", "keepalived"]);
-    assert!(same.removed.is_empty());
 
-    // The changed address restarts behind the others, and the dropped one goes with the last file that has it.
-    let changed =
-        file("192.0.2.101/25 192.0.2.103/24") + &instance("B", 2, "eth0", "192.0.2.9", "");
-    cluster.import("n1", &changed);
-    assert_eq!(cluster.members("VI_1"), "ip-192.0.2.102 ip-192.0.2.103 ip-192.0.2.101");
-    assert_eq!(cluster.import("n2", &changed).removed, ["ip-192.0.2.102"]);
-    assert_eq!(cluster.members("VI_1"), "ip-192.0.2.103 ip-192.0.2.101");
-    let shown = cluster.shown();
-    for word in ["192.0.2.102", "ocf:crm:addresses", "resource=", "#uname eq", "import-"] {
-        assert!(!shown.contains(word), "{word} in {shown}");
-    }
+    let options = Options { existing: Some(cluster.xml()), ..Options::default() };
+    let refusal = crm_import::translate(&[input("n1", USUAL, &file)], &options, &Elsewhere).err();
+    let reason = refusal.unwrap().reason;
+    let step = "-F configure delete ip-192.0.2.101 ip-192.0.2.102 ip-192.0.2.103";
+    assert!(reason.contains(&format!("'crm {step}'")), "{reason}");
+
+    cluster.crm(&Vec::from_iter(step.split(' ')));
+    cluster.import("n1", &file);
+    cluster.import("n2", &file);
+    assert_eq!(cluster.members("VI_1"), "VI_1-addresses");
 }
 
 #[test]

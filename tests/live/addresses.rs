@@ -126,7 +126,7 @@ fn changed_file(stage: &Stage) -> Result<(), Failed> {
     state_is(stage, "n2", "E-score", "MASTER")
 }
 
-/// The procedure of docs/reference/addresses.md.
+/// The steps that an import names when it refuses a cluster with a resource for each address.
 fn conversion(stage: &Stage) -> Result<(), Failed> {
     let all = "192.0.2.101/24 192.0.2.102/24 192.0.2.103/24";
     let import_both =
@@ -143,8 +143,6 @@ fn conversion(stage: &Stage) -> Result<(), Failed> {
     let master = PAIR.iter().find(|it| stage.sh(it, "ip address | grep 192.0.2.103").is_ok());
     let master = master.ok_or("no master")?;
     watch(stage, master)?;
-    import_both()?;
-    assert_eq!(stage.sh("n1", "crm configure show | grep -c IPaddr2")?, "3");
 
     stage.sh("n1", "crm maintenance on")?;
     stage.sh("n1", "crm -F configure delete ip-192.0.2.101 ip-192.0.2.102 ip-192.0.2.103")?;

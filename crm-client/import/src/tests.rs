@@ -113,8 +113,8 @@ fn the_hosts_of_keepalived_share_resources_and_keep_their_own_values() {
 
 #[test]
 fn a_joining_host_changes_only_what_is_its_own() {
-    let existing = "<cib><configuration><resources><group id='G'><primitive id='ip-192.0.2.1' class='ocf' provider='crm' type='IPaddr2'>\
-        <instance_attributes><nvpair name='ip' value='192.0.2.1'/><nvpair name='nic' value='ens3'/></instance_attributes>\
+    let existing = "<cib><configuration><resources><group id='G'><primitive id='A-addresses' class='ocf' provider='crm' type='addresses'>\
+        <instance_attributes><nvpair name='addresses' value='192.0.2.1/24'/><nvpair name='nic' value='ens3'/></instance_attributes>\
         <meta_attributes><nvpair name='priority' value='7'/></meta_attributes></primitive></group></resources><constraints>\
         <rsc_location id='G-hosts' rsc='G'><rule><expression attribute='#uname' operation='ne' value='n1'/></rule></rsc_location>\
         <rsc_location id='G-election' rsc='G'/></constraints></configuration></cib>";

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::known::{Known, advertised, is_link_local};
+use super::known::{Known, advertised};
 use super::network::{Address, Entry};
 use super::read::{Host, Instance, Subject, SyncGroup, Track};
-use super::{ADDRESS, ADDRESSES, VRRP, stickiness};
+use super::{ADDRESSES, VRRP, stickiness};
 use crate::account::{Account, At, Concern, Fate};
 use crate::config::{Config, Pairs, Primitive, Statement, identifier, listed_addresses};
 
@@ -170,12 +170,7 @@ impl<'a> Builder<'a> {
         let addresses: Vec<Addresses> = named
             .iter()
             .map(|Named { stem, instance }| {
-                let set = format!("{stem}-addresses");
-                if naming.known.allows_set(&set) {
-                    self.set(&set, &instance.addresses, Some(instance))
-                } else {
-                    self.singles(instance, earlier, &naming.known)
-                }
+                self.set(&format!("{stem}-addresses"), &instance.addresses, Some(instance))
             })
             .collect();
         let mut members: Vec<String> = addresses.iter().flat_map(|it| it.members.clone()).collect();
@@ -407,48 +402,6 @@ impl<'a> Builder<'a> {
         Addresses { members: vec![self.config.add(set)], for_router }
     }
 
-    /// A resource for each address of an instance, as in the cluster's `group` if that has it.
-    fn singles(
-        &mut self,
-        instance: &Instance,
-        group: Option<&'a str>,
-        known: &Known<'a>,
-    ) -> Addresses {
-        let mut all = Addresses::default();
-        for address in &instance.addresses {
-            let earlier = group.map(|group| known.singles(group, address.ip)).unwrap_or_default();
-            let id = self.config.claim_any(earlier.iter().copied()).unwrap_or_else(|| {
-                // Another group's link-local address is on another link.
-                let is_free =
-                    |id: &String| !is_link_local(address.ip) || known.index.get(id).is_none();
-                let mut ids =
-                    std::iter::repeat_with(|| self.config.claim(&format!("ip-{}", address.ip)));
-                ids.find(is_free).unwrap_or_default()
-            });
-            all.members.push(self.single(&id, address, instance.arp_count.as_deref()));
-        }
-        let list: Vec<String> = advertised(instance).iter().map(ToString::to_string).collect();
-        all.for_router.set_some("addresses", Some(list.join(" ")));
-        all
-    }
-
-    fn single(&mut self, id: &str, address: &Address, arp_count: Option<&str>) -> String {
-        let mut primitive = Primitive::new(id, ADDRESS).monitored("10s");
-        primitive.params = Pairs::of(&[("ip", &address.ip.to_string()), ("nic", &address.device)]);
-        // It is newer than these resources, and adding it would restart them.
-        let params = address.params.0.iter().filter(|(name, _)| name != "arp_count_refresh");
-        primitive.params.0.extend(params.cloned());
-        primitive.params.set_some("arp_count", arp_count);
-        primitive.params.set("restore", true);
-        self.account.translated(&address.at, id);
-        if address.params.get("arp_count_refresh").is_some() {
-            self.config.left_behind.push(format!(
-                "garp_master_refresh is not applied to {id}, which setting arp_count_refresh would restart"
-            ));
-        }
-        self.config.add(primitive)
-    }
-
     fn entry(&mut self, entry: &Entry, owner: &str, naming: &mut Naming<'a>) -> String {
         // Rules are numbered, and one that stays must keep its number when an earlier one goes.
         let name = identifier(&format!("{owner}-{}", entry.name));
@@ -493,15 +446,7 @@ impl<'a> Builder<'a> {
     fn statics(&mut self, naming: &mut Naming<'a>) {
         let (host, name) = (self.host, self.name);
         let set = identifier(&format!("{name}-static-addresses"));
-        let mut members = if naming.known.allows_set(&set) {
-            self.set(&set, &host.static_addresses, None).members
-        } else {
-            let single = |it: &Address| {
-                let id = self.config.claim(&format!("{name}-ip-{}", it.ip));
-                self.single(&id, it, None)
-            };
-            host.static_addresses.iter().map(single).collect()
-        };
+        let mut members = self.set(&set, &host.static_addresses, None).members;
         members.extend(host.static_routes.iter().map(|entry| self.entry(entry, name, naming)));
         if !members.is_empty() {
             let id = self.config.claim(&format!("{name}-static"));

@@ -7,6 +7,7 @@ use roxmltree::Node;
 use super::merge::Merged;
 use super::{ADDRESSES, VRRP};
 use crate::Refusal;
+use crate::account::At;
 use crate::config::{Link, Pairs, Primitive, Statement, host_rule};
 use crate::xml::{self, elements, path, tag};
 
@@ -182,4 +183,35 @@ pub fn read(cib: &str) -> Result<Merged, Refusal> {
         members.filter_map(|it| it.attribute("uname").map(str::to_owned)).collect();
     assume_hosts(&mut all, &names);
     Ok(all)
+}
+
+/// Refuses a cluster in which an imported group has a resource for each address, instead of a set. The import would
+/// give each of those addresses a second resource.
+pub fn refuse_single_addresses(all: &Merged, at: &At) -> Result<(), Refusal> {
+    let is_single_address = |member: &&Primitive| {
+        let is_named = member.id.starts_with("ip-") || member.id.contains("-ip-");
+        member.agent == "ocf:crm:IPaddr2" && is_named
+    };
+
+    let mut singles: Vec<&str> = Vec::new();
+    for statement in &all.config.statements {
+        let Statement::Container { kind: "group", id, members, .. } = statement else { continue };
+        let members = members.iter().filter_map(|member| all.primitive(member));
+
+        let is_imported = !all.hosts(id).is_empty();
+        let has_set = members.clone().any(|member| member.agent == ADDRESSES);
+        if is_imported && !has_set {
+            singles.extend(members.filter(is_single_address).map(|member| &*member.id));
+        }
+    }
+    if singles.is_empty() {
+        return Ok(());
+    }
+
+    Err(at.refuse(format!(
+        "the cluster has a resource for each address, as release 0.2.0 imported it. To convert it without removing \
+         an address, run 'crm maintenance on' and 'crm -F configure delete {}', and import the file of each host. \
+         Then restore any constraints of your own on their groups, and run 'crm maintenance off'",
+        singles.join(" ")
+    )))
 }

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 
+use super::VRRP;
 use super::read::Instance;
-use super::{ADDRESS, ADDRESSES, VRRP};
 use crate::config::{Config, Index, Pairs, Primitive, Statement, listed_addresses};
 
 /// What two routers have in common.
@@ -53,7 +53,7 @@ impl Identity {
     }
 }
 
-pub fn is_link_local(ip: IpAddr) -> bool {
+fn is_link_local(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }
 
@@ -62,24 +62,14 @@ pub fn advertised(instance: &Instance) -> Vec<IpAddr> {
     instance.addresses.iter().filter(|it| it.is_advertised).map(|it| it.ip).collect()
 }
 
-/// Whether it is the resource that release 0.2 made for each address.
-pub fn is_single_address(primitive: &Primitive) -> bool {
-    let is_named = primitive.id.starts_with("ip-") || primitive.id.contains("-ip-");
-    primitive.agent == ADDRESS && is_named
-}
-
 /// The resources so far, as one host has them.
 pub struct Known<'a> {
     pub index: Index<'a>,
-    /// The cluster was imported by release 0.2. It keeps a resource for each address, which all its nodes can run.
-    has_single_addresses: bool,
     /// The group of each member.
     groups: BTreeMap<&'a str, &'a str>,
     /// The group that each score attribute places.
     elected: BTreeMap<&'a str, &'a str>,
-    /// The single addresses, by group and address.
-    singles: BTreeMap<(&'a str, IpAddr), Vec<&'a str>>,
-    /// The other members, by their parameters.
+    /// The members of groups, by their parameters.
     by_params: BTreeMap<Pairs, Vec<&'a str>>,
     routers: Vec<(&'a Primitive, Identity)>,
 }
@@ -94,10 +84,8 @@ impl<'a> Known<'a> {
         let is_router = |it: &&Primitive| it.agent == VRRP && it.params.get("router_id").is_some();
         let mut known = Self {
             index: config.index(),
-            has_single_addresses: false,
             groups: BTreeMap::new(),
             elected: BTreeMap::new(),
-            singles: BTreeMap::new(),
             by_params: BTreeMap::new(),
             routers: config.primitives().filter(is_router).map(identity).collect(),
         };
@@ -117,18 +105,8 @@ impl<'a> Known<'a> {
 
     fn add_group(&mut self, id: &'a str, members: &'a [String], host: &str) {
         self.groups.extend(members.iter().map(|member| (&**member, id)));
-        let members: Vec<_> = members.iter().filter_map(|it| self.index.primitive(it)).collect();
-        let is_imported = self.index.hosts(id).is_some();
-        let has_set = members.iter().any(|it| it.agent == ADDRESSES);
-        for member in members {
-            let params = member.params_on(host);
-            match params.get("ip").and_then(|ip| ip.parse().ok()) {
-                Some(ip) if is_single_address(member) => {
-                    self.has_single_addresses |= is_imported && !has_set;
-                    self.singles.entry((id, ip)).or_default().push(&member.id);
-                }
-                _ => self.by_params.entry(params.sorted()).or_default().push(&member.id),
-            }
+        for member in members.iter().filter_map(|it| self.index.primitive(it)) {
+            self.by_params.entry(member.params_on(host).sorted()).or_default().push(&member.id);
         }
     }
 
@@ -163,12 +141,6 @@ impl<'a> Known<'a> {
         twins
     }
 
-    /// Whether the addresses get one resource with this ID, and not one each.
-    pub fn allows_set(&self, id: &str) -> bool {
-        !self.has_single_addresses
-            || self.index.primitive(id).is_some_and(|it| it.agent == ADDRESSES)
-    }
-
     /// The group that a resource is in.
     pub fn group_of(&self, member: &str) -> Option<&'a str> {
         self.groups.get(member).copied()
@@ -177,11 +149,6 @@ impl<'a> Known<'a> {
     /// The group that the router with this stem places.
     pub fn group_elected_by(&self, stem: &str) -> Option<&'a str> {
         self.elected.get(&*format!("{stem}-score")).copied()
-    }
-
-    /// The resources of a group that have just this address.
-    pub fn singles(&self, group: &'a str, ip: IpAddr) -> &[&'a str] {
-        self.singles.get(&(group, ip)).map_or(&[], Vec::as_slice)
     }
 
     /// The members of groups that have exactly these parameters.

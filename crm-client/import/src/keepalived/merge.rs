@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::known::is_single_address;
 use super::stale::{self, MISSING_ON};
 use super::{ADDRESSES, VRRP, stickiness};
 use crate::Refusal;
@@ -113,17 +112,6 @@ impl Merged {
         let new: BTreeSet<&str> =
             own.iter().map(|id| &**id).filter(|id| self.get(id).is_none()).collect();
         let (homes, tracked) = (self.groups_by_member(), stale::tracked(self, source.host));
-        let restarts = |own: &&Primitive| {
-            let hosts = homes.get(&own.id).map(|group| self.hosts(group)).unwrap_or_default();
-            let differs =
-                |it: &Primitive| it.params_on(source.host).sorted() != own.params.sorted();
-            is_single_address(own)
-                && hosts.iter().any(|host| host == source.host)
-                && self.primitive(&own.id).is_some_and(differs)
-        };
-        let restarting: BTreeSet<&str> =
-            part.primitives().filter(restarts).map(|it| &*it.id).collect();
-        self.config.left_behind.extend_from_slice(&part.left_behind);
         for statement in &part.statements {
             self.add(source, statement)?;
         }
@@ -133,7 +121,7 @@ impl Merged {
             if *kind == "group" {
                 donors.extend(self.take_members(id, members, &homes, new.contains(&**id)));
                 self.mark_new(id, members, &new, source.host);
-                self.join_members(id, members, &restarting);
+                self.join_members(id, members);
                 stale::note_source(self, id, source);
             }
             touched.push(id.clone());
@@ -259,15 +247,12 @@ impl Merged {
         }
     }
 
-    /// Adds a host's members to a group. A member that starts or restarts makes those after it restart, so such members
+    /// Adds a host's members to a group. A member that starts makes those after it restart, so such members
     /// go last, except that addresses, which routes and services need, go behind the other addresses.
-    fn join_members(&mut self, group: &str, own: &[String], restarting: &BTreeSet<&str>) {
+    fn join_members(&mut self, group: &str, own: &[String]) {
         let mut members = self.members(group).to_vec();
-        members.retain(|member| !restarting.contains(&**member));
         let present: BTreeSet<&String> = members.iter().collect();
-        let is_address = |id: &String| {
-            self.primitive(id).is_some_and(|it| it.agent == ADDRESSES || is_single_address(it))
-        };
+        let is_address = |id: &String| self.primitive(id).is_some_and(|it| it.agent == ADDRESSES);
         let (addresses, rest): (Vec<_>, Vec<_>) =
             own.iter().filter(|it| !present.contains(it)).cloned().partition(is_address);
         let at = members.iter().rposition(is_address).map_or(0, |at| at + 1);

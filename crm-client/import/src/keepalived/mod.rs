@@ -23,7 +23,6 @@ mod stale;
 use build::{Builder, Weighted};
 use merge::Source;
 
-const ADDRESS: &str = "ocf:crm:IPaddr2";
 const ADDRESSES: &str = "ocf:crm:addresses";
 /// keepalived runs scripts as this user if it exists and no other is named.
 pub const DEFAULT_USER: &str = "keepalived_script";
@@ -101,6 +100,7 @@ pub fn translate(
     import: &mut Import,
 ) -> Result<(), Refusal> {
     let mut all = options.existing.as_deref().map(existing::read).transpose()?.unwrap_or_default();
+    existing::refuse_single_addresses(&all, &At::new(&inputs[0].name, 1))?;
     let (before, mut weighted, mut peers) = (all.config.clone(), Vec::new(), Vec::new());
     let names = host_names(inputs, options)?;
     let is_listed = options.nodes.iter().any(|(node, _)| is_same_host(node, &names[0]));

@@ -13,7 +13,7 @@ use crate::config::Pairs;
 pub struct Address {
     pub ip: IpAddr,
     pub device: String,
-    /// The other parameters of `IPaddr2`.
+    /// Its other settings, named as the parameters of `IPaddr2`.
     pub params: Pairs,
     /// It is listed in advertisements.
     pub is_advertised: bool,
@@ -191,7 +191,6 @@ impl Reader<'_> {
                     .changed(&address.at, format!("the label becomes {}:{suffix}", address.device));
             }
         }
-        address.params.set_some("nodad", ip.is_ipv6().then_some(true));
         Some(address)
     }
 

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::known::is_single_address;
 use super::merge::{Merged, Source};
 use super::{ADDRESSES, VRRP};
 use crate::config::{Pairs, Primitive, Statement};
@@ -57,7 +56,7 @@ fn is_imported(member: &Primitive) -> bool {
         "ocf:crm:RouteRule" => is_optional && id.contains("-rule"),
         "ocf:crm:MailTo" => is_optional && id.ends_with("-mail"),
         "ocf:crm:Dummy" => id.ends_with("-master"),
-        _ => is_single_address(member) && member.params.get("restore") == Some("true"),
+        _ => false,
     }
 }
 
@@ -90,35 +89,27 @@ pub fn drop_members(all: &mut Merged, group: &str, own: &[String], host: &str) {
     for id in all.members(group).to_vec() {
         let user = all.foreign_constraint(&id).map(str::to_owned);
         let mut note = None;
-        match all.primitive_mut(&id) {
-            Some(member) if is_imported(member) => {
-                let lacked = words(&member.meta, MISSING_ON);
-                let lacks = |it: &&String| {
-                    if *it == host { !own.contains(&id) } else { lacked.contains(&it.as_str()) }
-                };
-                let lacking: Vec<String> = hosts.iter().filter(lacks).cloned().collect();
-                set_words(&mut member.meta, MISSING_ON, &lacking);
-                let having: Vec<&str> =
-                    hosts.iter().filter(|it| !lacking.contains(it)).map(|it| &**it).collect();
-                match user {
-                    _ if own.contains(&id) => {}
-                    _ if !having.is_empty() => {
-                        note = Some(format!(
-                            "it is also gone from the file of {}",
-                            having.join(" and ")
-                        ));
-                    }
-                    Some(user) => note = Some(format!("the constraint {user} is deleted")),
-                    None => {
-                        all.remove_with_constraints(&id, &BTreeSet::new());
-                        continue;
-                    }
+        if let Some(member) = all.primitive_mut(&id).filter(|member| is_imported(member)) {
+            let lacked = words(&member.meta, MISSING_ON);
+            let lacks = |it: &&String| {
+                if *it == host { !own.contains(&id) } else { lacked.contains(&it.as_str()) }
+            };
+            let lacking: Vec<String> = hosts.iter().filter(lacks).cloned().collect();
+            set_words(&mut member.meta, MISSING_ON, &lacking);
+            let having: Vec<&str> =
+                hosts.iter().filter(|it| !lacking.contains(it)).map(|it| &**it).collect();
+            match user {
+                _ if own.contains(&id) => {}
+                _ if !having.is_empty() => {
+                    note =
+                        Some(format!("it is also gone from the file of {}", having.join(" and ")));
+                }
+                Some(user) => note = Some(format!("the constraint {user} is deleted")),
+                None => {
+                    all.remove_with_constraints(&id, &BTreeSet::new());
+                    continue;
                 }
             }
-            Some(member) if is_single_address(member) && !own.contains(&id) => {
-                note = Some("you delete it, since no import has made it".to_owned());
-            }
-            _ => {}
         }
         let sentence = |until| {
             format!("{id} is not in the file of {host}, and stays in {group} until {until}")
@@ -176,9 +167,7 @@ impl Merged {
         let members = || self.members(group).iter().map(|id| (id, self.primitive(id)));
         if earlier != as_word(source.path.unwrap_or(USUAL_PATH)) {
             Some(format!("it was imported from {earlier}"))
-        } else if self.unconfined.contains(group)
-            || members().any(|(_, it)| it.is_some_and(is_single_address))
-        {
+        } else if self.unconfined.contains(group) {
             Some("the file that it is from was not recorded".into())
         } else {
             let foreign = members().find(|(_, member)| !member.is_some_and(is_imported));

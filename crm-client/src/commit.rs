@@ -11,8 +11,7 @@
 //!   records about it, and how the daemon is to carry it out.
 //! - A *trial* is a commit that the daemon rolls back unless it is confirmed in time.
 //! - The cluster stops a removed resource in the order of its old constraints, and lets a renamed one keep running if
-//!   its agent allows that. A member with an older release cannot, and such resources are then stopped as *orphans*: in
-//!   no order, and with the default timeout.
+//!   its agent allows that.
 //! - A *shadow copy* is a file with a copy of the cluster's CIB, which is edited and committed later.
 
 use std::time::Duration;
@@ -34,7 +33,6 @@ use crate::disabled_members::{HeldBack, newly_held_back};
 use crate::error::{Error, Reason, Result};
 use crate::node_addresses;
 use crate::predict::environment::local_conf;
-use crate::predict::handling::Handling;
 use crate::problems::{Daemon, failover_advice, manages_nothing, newly_unfenceable};
 use crate::question::Question;
 use crate::resources::places::Places;
@@ -67,16 +65,6 @@ pub struct Commit<'a> {
     pub replaces: bool,
 }
 
-/// How the cluster treats the rename of a running resource. Its oldest member decides.
-enum RenameSupport {
-    /// The current behaviour: it follows the renames that a commit states.
-    Stated,
-    /// With a member of release 0.4, it guesses renames from equal parameters.
-    Guessed,
-    /// A member has release 0.3 or older, or there is no daemon to ask, as for a CIB file.
-    Missing,
-}
-
 fn differ(left: &Configuration, right: &Configuration) -> bool {
     left.root() != right.root() || left.schema_name() != right.schema_name()
 }
@@ -103,8 +91,6 @@ impl Client<'_> {
         self.confirm_node_addresses(start, wanted)?;
 
         let renames = wanted.renames().between(start.root(), wanted.root());
-        let handling = self.handling_of_removals(commit, &renames);
-        let leaves_orphans = handling == Handling::Orphans;
 
         let is_revert = terms.note.reverts_since_ms.is_some();
         if !is_revert {
@@ -114,16 +100,8 @@ impl Client<'_> {
 
         let mut terms = terms.clone();
         terms.note.renames = renames;
-        // A plain commit asks the daemon to treat removed and renamed resources as orphans.
-        terms.note.is_plain |= leaves_orphans;
         self.write_merging(commit, &terms)?;
 
-        if leaves_orphans {
-            self.warn_of_orphans(commit);
-        }
-        for warning in handling.lost_secrets(start.root(), wanted.root(), &terms.note.renames) {
-            self.report(warning);
-        }
         self.warn_of_order_cycles(start, wanted);
         self.warn_of_short_stops(start, wanted);
         self.warn_of_disabled_members(commit);
@@ -190,68 +168,23 @@ impl Client<'_> {
             .into())
     }
 
-    /// How the cluster handles the resources that a commit removes or renames. That depends on the releases of its
-    /// members, so the daemon is asked if there are such resources.
-    fn handling_of_removals(&mut self, commit: Commit<'_>, renames: &Renames) -> Handling {
-        let Commit { start, wanted, .. } = commit;
-
-        let has_removals = self.access.is_live() && !removed_primitives(start, wanted).is_empty();
-        let daemon_state = if has_removals { self.access.state(None).ok() } else { None };
-        Handling::of(daemon_state.as_ref(), start.root(), wanted.root(), renames)
-    }
-
-    /// Warns that the running resources that a commit removes are stopped as orphans.
-    fn warn_of_orphans(&mut self, commit: Commit<'_>) {
-        let places = Places::of(commit.base);
-        let mut orphans = removed_primitives(commit.start, commit.wanted);
-        orphans.retain(|id| places.is_running(id));
-        if orphans.is_empty() {
-            return;
-        }
-
-        let text = format!(
-            "a node has an older release, so these stop in no order, with the default timeout: {}",
-            orphans.join(", ")
-        );
-        let help = "until all nodes are upgraded, run 'crm -w resource stop' before you remove or rename a resource";
-        self.report(Message::warning(text).help(help));
-    }
-
     /// Refuses the rename of a running resource that the cluster could not follow, and warns if it needs a restart.
     ///
     /// # Errors
-    /// This is a file other than a copy of the cluster's CIB, or a node has release 0.3 or older.
+    /// This is a file other than a copy of the cluster's CIB, or the daemon does not answer.
     pub fn check_rename(&mut self, cib: &Element, id: &str) -> Result<()> {
         if !Places::of(cib).is_running(id) {
             return Ok(());
         }
 
-        match self.rename_support(cib) {
-            RenameSupport::Missing => {
-                let text = format!("cannot rename {id}: it is running; stop it first");
-                return Err(Error::invalid(text));
-            }
-            RenameSupport::Guessed => {}
-            RenameSupport::Stated => self.warn_if_rename_restarts(cib, id),
-        }
-        Ok(())
-    }
-
-    fn rename_support(&mut self, cib: &Element) -> RenameSupport {
-        let state = self.access.state(None).ok();
-
-        // A shadow copy has no members to ask. Their releases are considered when it is committed.
         let is_shadow_copy = shadow::revision_of(cib).is_some();
-        if is_shadow_copy {
-            return RenameSupport::Stated;
+        if !is_shadow_copy && self.access.state(None).is_err() {
+            let text = format!("cannot rename {id}: it is running; stop it first");
+            return Err(Error::invalid(text));
         }
 
-        match state {
-            None => RenameSupport::Missing,
-            Some(state) if !state.orderly_changes => RenameSupport::Missing,
-            Some(state) if !state.stated_renames => RenameSupport::Guessed,
-            Some(_) => RenameSupport::Stated,
-        }
+        self.warn_if_rename_restarts(cib, id);
+        Ok(())
     }
 
     /// Warns that a rename restarts a running primitive, unless its agent is known to ignore the ID.
@@ -551,12 +484,6 @@ fn commit_error(error: AccessError) -> Error {
 
 fn is_primitive(configuration: &Configuration, id: &str) -> bool {
     configuration.find(id).is_some_and(|object| object.kind == Kind::Primitive)
-}
-
-/// The primitives of `start` whose IDs `wanted` does not have, because they are removed or renamed.
-fn removed_primitives<'a>(start: &'a Configuration, wanted: &Configuration) -> Vec<&'a str> {
-    let kept = change::resources(wanted.root());
-    change::primitives(start.root()).filter(|id| !kept.contains_key(id)).collect()
 }
 
 /// The top-level resources that have a fence device, and the location constraints of those and their parts.

@@ -10,7 +10,7 @@ use crate::access::Access;
 /// Names the users who have committed since `base` was read, as far as the revision history has them.
 pub fn others(access: &mut dyn Access, base: &Element) -> String {
     let base_version = Version::of(base);
-    // A file has no history, and an older daemon does not report one. Nobody is named then.
+    // A file has no history, so nobody is named.
     let revisions = access.revisions(None).map(|reply| reply.revisions).unwrap_or_default();
 
     let mut authors: Vec<String> = Vec::new();

@@ -79,7 +79,6 @@ pub(crate) struct Failure {
 pub(crate) struct Leftover {
     /// The resource instance it works on.
     pub(crate) resource: String,
-    /// Its action is empty if release 0.3 or older has written it.
     note: Note,
     pid: i32,
     /// Since when, in ticks of the kernel: a later process of the same number is another one.
@@ -101,7 +100,7 @@ fn read(path: &Path) -> Option<Leftover> {
     let pid = words.next()?.parse().ok().filter(|pid| *pid > 1)?;
     let started = words.next()?.parse().ok()?;
     let timeout = Duration::from_millis(words.next()?.parse().ok()?);
-    let note = Note { path: path.into(), action: words.next().unwrap_or_default().into() };
+    let note = Note { path: path.into(), action: words.next()?.into() };
     let status = words.next().and_then(|word| word.parse().ok());
     Some(Leftover { resource, note, pid, started, timeout, status })
 }
@@ -118,7 +117,7 @@ impl Leftover {
             false => Some("has timed out".into()),
         };
         let Leftover { note, .. } = self;
-        let Some(outcome) = outcome.filter(|_| !note.action.is_empty()) else {
+        let Some(outcome) = outcome else {
             note.remove();
             return None;
         };

@@ -234,10 +234,6 @@ pub fn stop(session: &mut Session, before: &StateReply, limit: Duration) -> Outc
                 .help("the cluster is still working on it; 'crm status' shows the progress")
                 .into());
         }
-        // That release leaves no sign of a clean stop.
-        if before.daemon_version.is_empty() || before.daemon_version.starts_with("0.1.") {
-            return Ok(());
-        }
         let Some(next) = successor(session)? else { return Ok(()) };
         session.warn("the daemon has crashed during the stop and was restarted: stopping it again");
         incarnation = next;

@@ -1,6 +1,5 @@
 //! The `crm` command: its levels and commands, the prompt, and the overview as text.
 
-mod abbreviations;
 mod advice;
 mod apply;
 mod arguments;

@@ -63,6 +63,16 @@ pub enum Found {
     None(Vec<&'static str>),
 }
 
+/// Released abbreviations that several commands begin with, each with the command that it means.
+const KEPT_ABBREVIATIONS: &[(Level, &str, &str)] = &[
+    (Level::Root, "m", "maintenance"),
+    (Level::Cluster, "e", "enable"),
+    (Level::Cluster, "i", "init"),
+    (Level::Configure, "ro", "role"),
+    (Level::Configure, "rol", "role"),
+    (Level::Sbd, "c", "cd"),
+];
+
 /// Everything that can be used at a level.
 pub fn available(level: Level) -> impl Iterator<Item = &'static Command> {
     level.commands().iter().chain(EVERYWHERE)
@@ -85,8 +95,12 @@ pub fn find(level: Level, word: &str, guess: bool) -> Found {
         [one] => return Found::Exact(one),
         [] => {}
         several => {
-            let names = || Found::None(several.iter().map(|c| c.name).collect());
-            return crate::abbreviations::oldest(level, several).map_or_else(names, Found::Exact);
+            let meant =
+                several.iter().find(|c| KEPT_ABBREVIATIONS.contains(&(level, &lower, c.name)));
+            return match meant {
+                Some(command) => Found::Exact(command),
+                None => Found::None(several.iter().map(|c| c.name).collect()),
+            };
         }
     }
     if guess {

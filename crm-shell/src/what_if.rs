@@ -68,7 +68,7 @@ fn explain(session: &mut Session, call: &Call<'_>, of_node: bool) -> Outcome {
 
 /// What the daemon reports about a node or resource, such as a wrong key; none of that is in the CIB.
 fn troubles_about(session: &mut Session, name: &str) -> Vec<TroubleReport> {
-    let mut reports = session.access.state(None).map(|state| state.reports()).unwrap_or_default();
+    let mut reports = session.access.state(None).map(|state| state.problems).unwrap_or_default();
     reports.retain(|report| match report.trouble() {
         // That one overrides whatever the scheduler has explained.
         Trouble::NeedsFencing => true,

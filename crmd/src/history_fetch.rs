@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_api::history_query::{Events, Part};
-use crm_api::legacy::topic::is_misunderstood;
 use crm_api::proto::StateReply;
 use crm_api::topic::Topic;
 use crm_messaging::group::{Departure, NodeId, Silence, View};
@@ -105,7 +104,7 @@ impl Fetcher {
         let mut is_brief = false;
         for (id, peer) in peers(state, self.local, joined) {
             match self.fetch(&state.local_node, peer, is_brief).await {
-                Ok(has_replied) => is_brief |= has_replied,
+                Ok(()) => is_brief = true,
                 Err(why) => {
                     tracing::debug!("the history of {peer} was not fetched: {why}");
                     failed.insert(id);
@@ -115,8 +114,7 @@ impl Fetcher {
         failed
     }
 
-    /// Returns false if the member runs a release that cannot reply.
-    async fn fetch(&self, local: &str, peer: &str, is_brief: bool) -> Result<bool, String> {
+    async fn fetch(&self, local: &str, peer: &str, is_brief: bool) -> Result<(), String> {
         let (archive, local, name) = (self.archive.clone(), local.to_string(), peer.to_string());
         let wanted = spawn_blocking(move || archive.request_for(&local, &name, is_brief)).await;
         let part = Part::Missed(wanted.map_err(|e| e.to_string())?);
@@ -128,9 +126,7 @@ impl Fetcher {
             _ => None,
         };
         let copy = copy.ok_or("there was no reply")?;
-        if is_misunderstood(&copy) {
-            return Ok(false);
-        } else if !copy.trouble.is_empty() {
+        if !copy.trouble.is_empty() {
             return Err(copy.trouble);
         }
         let (archive, peer) = (self.archive.clone(), peer.to_string());
@@ -144,7 +140,7 @@ impl Fetcher {
             if let Err(error) = archive.store_fetched(&peer, events) {
                 tracing::warn!("the events of {peer} cannot be stored: {error}");
             }
-            Ok::<_, serde_json::Error>(true)
+            Ok::<_, serde_json::Error>(())
         });
         stored.await.map_err(|e| e.to_string())?.map_err(|e| e.to_string())
     }

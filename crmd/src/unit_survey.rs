@@ -28,7 +28,7 @@ async fn read(names: &[&str]) -> Result<Units, String> {
             let unit = Unit {
                 id: settings.id,
                 enabled: settings.enabled,
-                active: Some(settings.active),
+                active: settings.active,
                 started_by: settings.started_by,
                 refuses_jobs: settings.refuses_jobs,
                 follows_daemon: settings.follows_daemon,

@@ -178,7 +178,7 @@ fn stale_copies(cluster: &Cluster, top: RscIx, reported: &[StaleCopy]) -> Vec<(O
     let params = cluster.params(primary, None);
     let name = params.get(crm_drbd::PARAMETER).unwrap_or_default();
 
-    // A CIB file and a node of an older release have only the score that the agent has derived.
+    // A CIB file has only the score that the agent has derived.
     let limit = Score::new(Scores::read(params.get(score::PARAMETER)).highest_without_data());
     let has_low_score = |node: &Node| {
         node.attr(&format!("master-{id}"))

@@ -8,7 +8,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crm_api::client::{self, Client, ConnectError};
-use crm_api::legacy::topic::Call;
 use crm_api::proto;
 use crm_api::topic::Topic;
 use crm_core::cib::{Element, Patch, Version, parse};
@@ -241,16 +240,6 @@ fn wait_for(runtime: &Runtime, limit: Duration, request: Pin<&mut dyn Future<Out
         // The caller sees whether there is an answer.
         let _ = request.await;
     });
-}
-
-/// None if the daemon runs a release that predates the call.
-fn if_supported<T>(
-    reply: std::result::Result<tonic::Response<T>, Status>,
-) -> std::result::Result<Option<T>, Status> {
-    match reply {
-        Err(status) if status.code() == Code::Unimplemented => Ok(None),
-        reply => Ok(Some(reply?.into_inner())),
-    }
 }
 
 fn denied(text: String) -> AccessError {
@@ -491,25 +480,8 @@ impl Access for LiveAccess {
     }
 
     fn cleanup(&mut self, request: &proto::CleanupRequest) -> Result<Vec<String>> {
-        let mut send = |request: proto::CleanupRequest| {
-            self.call(self.timeout, async |c| Ok(c.cleanup(request).await?.into_inner()))
-        };
-        // With a daemon or a member of an older release, each resource needs a request of its own.
-        let (mut cleaned, first) = match send(request.clone()) {
-            Ok(reply) if reply.covers_others => return Ok(reply.cleaned),
-            Ok(reply) => (reply.cleaned, None),
-            Err(AccessError::Refused(_)) if !request.others.is_empty() => {
-                (Vec::new(), Some(&request.resource))
-            }
-            Err(error) => return Err(error),
-        };
-        for resource in first.into_iter().chain(&request.others).cloned() {
-            cleaned.extend(
-                send(proto::CleanupRequest { resource, others: Vec::new(), ..request.clone() })?
-                    .cleaned,
-            );
-        }
-        Ok(cleaned)
+        let request = request.clone();
+        self.call(self.timeout, async |c| Ok(c.cleanup(request).await?.into_inner().cleaned))
     }
 
     fn fail(&mut self, request: &proto::FailRequest) -> Result<()> {
@@ -547,7 +519,7 @@ impl Access for LiveAccess {
             let mut stream = c.events(query).await?.into_inner();
             let mut events = Vec::new();
             while let Some(event) = stream.message().await? {
-                events.push(event.completed());
+                events.push(event);
             }
             Ok(events)
         })
@@ -589,30 +561,18 @@ impl Access for LiveAccess {
     fn query_nodes(&mut self, topic: &Topic, nodes: &[String]) -> Result<Vec<proto::FileCopy>> {
         let query = proto::NodeQuery { topic: topic.encode(), nodes: nodes.into() };
         let work = if matches!(topic, Topic::Task(_)) { topic.timeout() } else { Duration::ZERO };
-        if let Some(reply) =
-            self.call(self.timeout + work, async |c| if_supported(c.query_nodes(query).await))?
-        {
-            return Ok(reply.copies);
-        }
-        match Call::new(topic, nodes) {
-            Some(Call::Read(query)) => self.read_file(&query),
-            Some(Call::Write(file)) => self.give_file(&file),
-            Some(Call::Run(command)) => self.run_command(&command),
-            None => Err(AccessError::Refused(
-                "the daemon of this node runs an older release; 'crm cluster restart' starts the installed one".into(),
-            )),
-        }
+        self.call(self.timeout + work, async |c| {
+            Ok(c.query_nodes(query).await?.into_inner().copies)
+        })
     }
 
     fn observations(&mut self) -> Result<proto::ObservationReply> {
-        Ok(self
-            .call(self.timeout, async |c| if_supported(c.observations(proto::Empty {}).await))?
-            .unwrap_or_default())
+        self.call(self.timeout, async |c| Ok(c.observations(proto::Empty {}).await?.into_inner()))
     }
 
-    fn archived_incidents(&mut self, names: &[String]) -> Result<Option<proto::ArchiveReply>> {
+    fn archived_incidents(&mut self, names: &[String]) -> Result<proto::ArchiveReply> {
         let query = proto::ArchiveQuery { names: names.into() };
-        self.call(self.timeout, async |c| if_supported(c.archived_incidents(query).await))
+        self.call(self.timeout, async |c| Ok(c.archived_incidents(query).await?.into_inner()))
     }
 
     fn give_file(&mut self, gift: &proto::FileGift) -> Result<Vec<proto::FileCopy>> {

@@ -14,7 +14,6 @@ use crm_api::topic::Topic;
 use crm_core::cib::{Element, ParseError};
 use crm_core::model::change::Renames;
 use crm_core::model::status::{self, NodeState};
-use crm_core::scheduler::model::Release;
 
 pub use file::FileAccess;
 pub use file::is_in_group;
@@ -262,19 +261,6 @@ pub trait Access {
         self.replace(base, document, command)
     }
 
-    /// A warning if `document`, which has just replaced `base`, has a feature set whose rules the cluster has not taken.
-    fn unselected_rules(&mut self, base: &Element, document: &Element) -> Option<String> {
-        let set = document.attr(FEATURE_SET).filter(|set| base.attr(FEATURE_SET) != Some(set))?;
-        let (asked, taken) = (Release::asked_by(document), Release::asked_by(&self.cib().ok()?));
-        (asked != taken).then(|| {
-            format!(
-                "the feature set {set} is that of Pacemaker {asked}, but the cluster keeps the rules of {taken} \
-                 because a node runs an older release of crm. Upgrade all nodes, then run: cibadmin --modify \
-                 --xml-text '<cib {FEATURE_SET}=\"{set}\"/>'"
-            )
-        })
-    }
-
     /// Raises the configuration's epoch and changes nothing else.
     ///
     /// # Errors
@@ -392,7 +378,7 @@ pub trait Access {
         Err(AccessError::NeedsCluster("asking the nodes"))
     }
 
-    /// What the members have found out about their machines. Nothing for a file, or from a daemon up to release 0.3.
+    /// What the members have found out about their machines. Nothing for a file.
     ///
     /// # Errors
     /// See [`AccessError`].
@@ -400,12 +386,12 @@ pub trait Access {
         Ok(proto::ObservationReply::default())
     }
 
-    /// Documents of this node's archive of incidents. None from a daemon up to release 0.3.
+    /// Documents of this node's archive of incidents. By default, the archive is empty.
     ///
     /// # Errors
     /// See [`AccessError`].
-    fn archived_incidents(&mut self, _names: &[String]) -> Result<Option<proto::ArchiveReply>> {
-        Ok(None)
+    fn archived_incidents(&mut self, _names: &[String]) -> Result<proto::ArchiveReply> {
+        Ok(proto::ArchiveReply { node: self.inputs()?.node, ..proto::ArchiveReply::default() })
     }
 
     /// Lets every member read cluster.conf again.

@@ -130,9 +130,6 @@ impl Client<'_> {
                 Err(AccessError::Stale(_)) => continue,
                 outcome => outcome?,
             }
-            if let Some(text) = self.access.unselected_rules(&base, &document) {
-                self.warn(text);
-            }
             if has_records {
                 self.warn(
                     "the records of agents, such as which database server is the primary, are as old as the backup: \

@@ -1,7 +1,6 @@
 //! Asks other members for parts of their histories, through the local daemon.
 
 use crm_api::history_query::{PIECE, Part};
-use crm_api::legacy::topic::is_misunderstood;
 use crm_api::proto::{FileCopy, FileQuery};
 use crm_api::topic::Topic;
 use crm_core::cib::{Element, parse};
@@ -27,12 +26,7 @@ pub(super) fn cluster_conf(access: &mut dyn Access, node: &str) -> Result<Vec<u8
 }
 
 fn bytes(access: &mut dyn Access, node: &str, part: &Part) -> Result<Vec<u8>> {
-    match access.query_nodes(&Topic::History(part.clone()), &[node.into()])?.pop() {
-        Some(copy) if is_misunderstood(&copy) => Err(AccessError::Refused(
-            "it runs an older release, which does not send its history".into(),
-        )),
-        reply => content(reply),
-    }
+    content(access.query_nodes(&Topic::History(part.clone()), &[node.into()])?.pop())
 }
 
 /// A part whose reply is JSON.

@@ -128,5 +128,5 @@ fn read_events(path: &Path) -> Vec<Event> {
     let Ok(file) = std::fs::File::open(path) else { return Vec::new() };
     let lines =
         std::io::BufReader::new(file).lines().map_while(std::io::Result::ok).take(MAX_EVENTS);
-    lines.filter_map(|l| serde_json::from_str(&l).ok()).collect()
+    lines.filter_map(|line| Event::from_stored(line.as_bytes())).collect()
 }

@@ -61,7 +61,6 @@ pub(super) fn gather<'a>(
     let mut all: Vec<Transition> = Vec::new();
     for event in events.into_iter().filter(|e| e.kind == "transition" && e.transition > 0) {
         if !event.input.is_empty() {
-            let Event { action_count, fenced, .. } = event.clone().completed();
             all.push(Transition {
                 number: event.transition,
                 input: event.input.clone(),
@@ -71,8 +70,8 @@ pub(super) fn gather<'a>(
                 end: if event.failed { event.text.clone() } else { String::new() },
                 failed: event.failed,
                 actions: event.detail.lines().map(str::to_string).collect(),
-                count: action_count.map_or(event.detail.lines().count(), |n| n as usize),
-                fenced,
+                count: event.action_count.map_or(event.detail.lines().count(), |n| n as usize),
+                fenced: event.fenced.clone(),
             });
         } else if let Some(begun) = all
             .iter_mut()

@@ -130,9 +130,6 @@ impl Client<'_> {
                 outcome => outcome?,
             }
             import_secrets(self.access)?;
-            if let Some(text) = self.access.unselected_rules(&base, &document) {
-                self.warn(text);
-            }
             let resources = match primitives(&document) {
                 1 => "1 resource is".to_owned(),
                 count => format!("{count} resources are"),

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use crm_api::observation::INDEX;
+use crm_api::proto::ArchiveReply;
 use crm_core::cib::{Element, parse, upgrade};
 use crm_core::model::status::history::base;
 use serde::de::DeserializeOwned;
@@ -41,10 +42,8 @@ pub fn read(history: &mut History, access: &mut dyn Access) -> Result<Analysis> 
         // A report ends with its last event.
         return Ok(Analysis::new(&merged, reported_cib(history, &merged.node).as_ref(), 0));
     }
-    let (node, document) = match access.archived_incidents(&[INDEX.into()])? {
-        Some(mut reply) => (reply.node, reply.documents.remove(INDEX)),
-        None => (access.inputs()?.node, None),
-    };
+    let ArchiveReply { node, mut documents } = access.archived_incidents(&[INDEX.into()])?;
+    let document = documents.remove(INDEX);
     let (mut index, damage) = match document.map(|data| decode::<Index>(&data, history)).transpose()
     {
         Ok(index) => (index.unwrap_or_default(), None),
@@ -96,7 +95,7 @@ pub fn add_details(incidents: &mut [Incident], history: &History, access: &mut d
         incidents.iter_mut().filter(|it| it.is_summary).collect();
     for batch in summaries.chunks_mut(RECORDS_PER_QUERY) {
         let names: Vec<String> = batch.iter().map(|it| it.record_name()).collect();
-        let reply = access.archived_incidents(&names).map(Option::unwrap_or_default);
+        let reply = access.archived_incidents(&names);
         for (incident, name) in batch.iter_mut().zip(&names) {
             let data = reply
                 .as_ref()

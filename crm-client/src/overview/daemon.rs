@@ -42,7 +42,7 @@ fn ask(access: &mut dyn Access) -> Seen {
         joined: events(&["membership"], 100),
         standby: events(&["attribute"], 100)
             .into_iter()
-            .filter(|event| event.action() == "standby")
+            .filter(|event| event.action == "standby")
             .map(happening)
             .collect(),
         revisions: access.revisions(None).map(|reply| reply.revisions).unwrap_or_default(),

@@ -53,7 +53,7 @@ pub struct NodeRow {
     /// It has to be fenced. In JSON, `state` says so.
     #[serde(skip)]
     pub unclean: bool,
-    /// The release of its daemon; unknown while it is offline, or if the daemon that was asked does not report it.
+    /// The release of its daemon; unknown while it is offline.
     pub version: Option<String>,
     /// When it last joined, left, or entered or left standby, in seconds of the epoch.
     pub since: Option<i64>,

@@ -67,7 +67,7 @@ fn membership_change(name: &str, seen: &Seen) -> Option<(i64, bool)> {
     let last = all.next()?;
     // Two joins without a departure: it is the reporting daemon that was restarted.
     let is_local = seen.state().is_some_and(|state| state.local_node == name);
-    let is_join = |event: &Event| event.action() == Event::JOINED;
+    let is_join = |event: &Event| event.action == Event::JOINED;
     let is_repeated = is_join(last) && all.next().is_some_and(is_join);
     Some((i64::try_from(last.time_ms / 1000).ok()?, is_repeated && !is_local))
 }

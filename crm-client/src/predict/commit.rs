@@ -3,16 +3,14 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
-use crm_core::model::change::{self, Renames, release_04};
+use crm_core::model::change::{self, Renames};
 use crm_core::model::ownership::end_holds;
 use crm_core::model::status::{StatusMut, history::base};
 
 use crm_core::scalar::parse_bool;
 use crm_language::configuration::Configuration;
 
-use super::handling::Handling;
 use super::{Effect, Error, Outlook, Predictor, Question, effect};
-use crate::problems::Daemon;
 
 impl Predictor<'_> {
     /// What a commit of this configuration would cause.
@@ -25,14 +23,7 @@ impl Predictor<'_> {
             (self.completed(&self.configured(configuration)), Element::new("configuration"));
         let old = self.base().child("configuration").unwrap_or(&empty);
         let renames = wanted.renames().between(old, configuration);
-
-        let state = self.daemon.as_ref().and_then(Daemon::state);
-        let status = &mut StatusMut::new(&mut changed);
-        match Handling::of(state, old, configuration, &renames) {
-            Handling::Stated => _ = change::carry_out(status, old, &renames),
-            Handling::Guessed => _ = release_04::carry_out(status, old),
-            Handling::Orphans => {}
-        }
+        change::carry_out(&mut StatusMut::new(&mut changed), old, &renames);
 
         let (mut outlook, last) = self.first_reaction(&changed)?;
         // The cluster stops what is removed before it starts what is added.

@@ -5,7 +5,6 @@ mod commit;
 mod document;
 mod effect;
 pub mod environment;
-pub(crate) mod handling;
 mod load;
 mod outages;
 mod outlook;
@@ -17,7 +16,6 @@ mod why;
 
 use crm_assess::{Prediction, Settings};
 use crm_core::cib::Element;
-use crm_core::model::status::planning::remove_remote_nodes;
 use crm_core::scheduler::{self, Input};
 
 use crate::access::{Access, AccessError};
@@ -90,11 +88,8 @@ impl<'a> Predictor<'a> {
 
     /// A whole document with what only the daemon knows.
     fn prepared(&self, cib: &Element) -> Result<Element, Error> {
-        let mut cib = document::upgraded(cib)?;
+        let cib = document::upgraded(cib)?;
         let Some(daemon) = &self.daemon else { return Ok(cib) };
-        if daemon.ignores_remote_nodes() {
-            remove_remote_nodes(&mut cib);
-        }
         Ok(as_planned(&cib, daemon))
     }
 

@@ -124,7 +124,7 @@ pub(super) fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
         for (agent, users) in &users {
             compare(it, agent, users, &found, &mut survey.problems);
         }
-        // The readiness checks find the same, except on members that run a release up to 0.3.
+        // The readiness checks may have found the same.
         survey.problems.retain(|new| {
             it.problems.iter().all(|old| (old.code, &old.subject) != (new.code, &new.subject))
         });

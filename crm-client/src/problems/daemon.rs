@@ -49,11 +49,6 @@ impl Daemon {
         self.state().map(StateReply::typed_troubles).unwrap_or_default()
     }
 
-    /// Whether the cluster plans without its remote and guest nodes, because a member's release predates them.
-    pub fn ignores_remote_nodes(&self) -> bool {
-        self.troubles().iter().any(|trouble| matches!(trouble, Trouble::RemoteNode { .. }))
-    }
-
     /// Whether the cluster plans as in maintenance mode, because its engine needs fencing.
     pub(super) fn manages_nothing(&self) -> bool {
         self.state().is_some_and(manages_nothing)
@@ -101,7 +96,7 @@ impl Daemon {
             }
         };
         // The check of the nodes reports that one, unless it has something more urgent.
-        let mut reports = state.reports();
+        let mut reports = state.problems.clone();
         reports.retain(|report| !matches!(report.trouble(), Trouble::OnlyCorosync { .. }));
         // The members' own reports name the node.
         if self.observed.reports.values().any(|it| it.witness.is_some()) {

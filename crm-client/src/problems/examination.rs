@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::survey::{Silence, Silent, excuse_older_releases, online, renew_readiness};
+use super::survey::{Silence, Silent, online, renew_readiness};
 use super::{Assessment, Cause, Code, Problem, agents, assess_within, order, units};
 use crate::access::{Access, AccessError};
 use crate::describe::node_list;
@@ -53,16 +53,11 @@ impl Examination {
         let agents = agents::survey(&assessment, access);
 
         let has_all_units = units.silent.is_empty();
-        let mut gaps = [
+        let gaps = [
             Gap { check: "the requirements for a takeover", silent: without_readiness },
             Gap { check: "the systemd units", silent: units.silent },
             Gap { check: "the resource agents", silent: agents.silent },
         ];
-        if gaps.iter().any(|gap| !gap.silent.is_empty())
-            && let Ok(state) = access.state(None)
-        {
-            gaps = gaps.map(|gap| Gap { silent: excuse_older_releases(gap.silent, &state), ..gap });
-        }
 
         let mut notes = units.notes;
         let unchecked = report_gaps(&assessment, &gaps, &mut notes);
@@ -92,9 +87,7 @@ pub fn survey_members(assessment: &Assessment, access: &mut dyn Access) -> Optio
     }
     let agents = agents::survey(assessment, access);
 
-    let state = access.state(None).ok()?;
-    let silent = [units.silent, agents.silent].map(|silent| excuse_older_releases(silent, &state));
-    let mut silences = silent.iter().flat_map(Silent::keys);
+    let mut silences = units.silent.keys().chain(agents.silent.keys());
     if silences.any(|silence| !matches!(silence, Silence::Unsupported(_))) {
         return None;
     }
@@ -105,7 +98,7 @@ pub fn survey_members(assessment: &Assessment, access: &mut dyn Access) -> Optio
 }
 
 /// Returns one problem for each node that has failed to answer, and one for all checks that the user may not make. A
-/// node whose release lacks a check only gets an entry in `notes`.
+/// node that does not have a check, as a remote one, only gets an entry in `notes`.
 fn report_gaps(assessment: &Assessment, gaps: &[Gap], notes: &mut Vec<String>) -> Vec<Problem> {
     let mut failed: BTreeMap<&str, Unchecked<'_>> = BTreeMap::new();
     let mut denied: Option<Unchecked<'_>> = None;

@@ -62,7 +62,7 @@ use crm_core::cib::{Element, upgrade};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::{Properties, name, override_value};
 use crm_core::model::status;
-use crm_core::model::status::planning::{self, hold_on_remote_node, remove_remote_nodes};
+use crm_core::model::status::planning::{self, hold_on_remote_node};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
@@ -221,7 +221,7 @@ pub fn worst(problems: &[Problem]) -> Option<Severity> {
 
 /// A cluster's state, what the scheduler would do about it, and its problems.
 pub struct Assessment {
-    /// The document. It lacks the remote nodes while an older member makes the cluster ignore them.
+    /// The document.
     pub cib: Element,
     /// The current state.
     pub cluster: Arc<Cluster>,
@@ -249,11 +249,7 @@ pub struct Assessment {
 impl Assessment {
     /// Assesses a document in a current schema. `daemon` is none for a file; `now` is in seconds of the epoch.
     pub fn new(cib: &Element, daemon: Option<&Daemon>, now: i64) -> Assessment {
-        let mut cib = cib.clone();
-        if daemon.is_some_and(Daemon::ignores_remote_nodes) {
-            remove_remote_nodes(&mut cib);
-        }
-
+        let cib = cib.clone();
         let planned = match daemon {
             Some(daemon) => as_planned(&cib, daemon),
             None => cib.clone(),

@@ -4,8 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_api::legacy::topic::is_misunderstood;
-use crm_api::proto::StateReply;
 use crm_api::topic::{MAX_NAMES, Topic};
 use crm_core::scheduler::model::{Discovery, Node, RscIx};
 use serde::de::DeserializeOwned;
@@ -13,11 +11,6 @@ use serde::de::DeserializeOwned;
 use super::{Assessment, Code, Problem, Scope};
 use crate::access::{Access, AccessError};
 use crate::describe::node_list;
-
-/// The first release whose members check their readiness.
-const FIRST_WITH_READINESS: (u32, u32) = (0, 4);
-/// The reason for [`Silence::Unsupported`] if the queried node is too old.
-const PREDATES: &str = "its release predates this check";
 
 /// What the nodes have reported.
 #[derive(Debug, Default)]
@@ -115,9 +108,7 @@ pub(super) fn ask<T: DeserializeOwned>(
             match serde_json::from_slice::<BTreeMap<String, T>>(&reply.content) {
                 Ok(by_name) => answers.entry(reply.node).or_default().extend(by_name),
                 Err(error) => {
-                    let silence = if is_misunderstood(&reply) {
-                        Silence::Unsupported(PREDATES)
-                    } else if reply.trouble.is_empty() {
+                    let silence = if reply.trouble.is_empty() {
                         Silence::Failed(format!("invalid reply: {error}"))
                     } else {
                         Silence::Failed(reply.trouble)
@@ -182,43 +173,4 @@ fn ask_for_readiness(assessment: &Assessment, access: &mut dyn Access) -> Silent
         Err(error) => silent.entry(error.into()).or_default().extend(nodes),
     }
     silent
-}
-
-/// Reclassifies a failure as [`Silence::Unsupported`] if the node or the local daemon is too old for the query.
-///
-/// An older release rejects an unknown query only with an error text, so its version is needed to distinguish that from
-/// a real failure. The local daemon has to support the query too.
-pub(super) fn excuse_older_releases(silent: Silent, state: &StateReply) -> Silent {
-    let is_older = |node: &str| {
-        let member = state.members.iter().find(|member| member.name == node);
-        member.is_some_and(|member| member.online && predates_readiness(&member.daemon_version))
-    };
-
-    let mut reclassified = Silent::new();
-    for (silence, nodes) in silent {
-        for node in nodes {
-            let silence = match silence {
-                Silence::Failed(_) if is_older(&node) => Silence::Unsupported(PREDATES),
-                Silence::Failed(_) if is_older(&state.local_node) => {
-                    Silence::Unsupported("the release of this node's daemon predates this check")
-                }
-                _ => silence.clone(),
-            };
-            reclassified.entry(silence).or_default().insert(node);
-        }
-    }
-    reclassified
-}
-
-/// Whether a daemon's version is older than [`FIRST_WITH_READINESS`]. One that cannot be parsed counts as new.
-fn predates_readiness(version: &str) -> bool {
-    // The first release reports no version.
-    if version.is_empty() {
-        return true;
-    }
-
-    let mut numbers = version.split('.').map(str::parse::<u32>);
-    let Some(Ok(major)) = numbers.next() else { return false };
-    let Some(Ok(minor)) = numbers.next() else { return false };
-    (major, minor) < FIRST_WITH_READINESS
 }

@@ -40,9 +40,8 @@ pub(super) fn boot_note(assessment: &Assessment, access: &mut dyn Access) -> Opt
         ask::<unit_query::Unit>(assessment, access, Topic::Units, &BTreeSet::from([DAEMON_UNIT]));
 
     // Another unit, such as a timer, may start it.
-    let stays_down = |unit: &unit_query::Unit| {
-        unit.active == Some(true) && !unit.enabled && unit.started_by.is_empty()
-    };
+    let stays_down =
+        |unit: &unit_query::Unit| unit.active && !unit.enabled && unit.started_by.is_empty();
     let mut nodes = Vec::new();
     for (node, units) in &found {
         if *node != local_node && units.get(DAEMON_UNIT).is_some_and(stays_down) {
@@ -180,7 +179,7 @@ fn check_strays(
         let node_name = &*cluster[node].name;
         let Some(units) = found.get(node_name) else { continue };
         // `check` reports the unit that has started it.
-        let is_stray = |it: &&unit_query::Unit| it.active == Some(true) && it.started_by.is_empty();
+        let is_stray = |it: &&unit_query::Unit| it.active && it.started_by.is_empty();
         let Some(settings) = units.get(name).filter(is_stray) else { continue };
         let is_expected = managed.iter().any(|(owner, unit)| {
             units.get(&unit.name).is_some_and(|it| it.id == settings.id)

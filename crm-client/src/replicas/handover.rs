@@ -100,7 +100,7 @@ impl Replicated {
             return status.is_current();
         }
 
-        // For a node that has just started DRBD, or has an older release, only the primary's view is available.
+        // For a node that has just started DRBD, only the primary's view is available.
         let mut statuses = self.copies.iter().filter_map(|other| other.drbd.as_ref());
         match statuses.find(|status| status.primary) {
             Some(primary) => primary.has_good_peer(),

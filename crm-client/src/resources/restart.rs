@@ -1,16 +1,10 @@
 //! The client's part of a [restart](crm_core::cib::restart): requesting it, and checking its result.
 
-use std::time::{Duration, Instant};
-
 use crm_core::cib::{Element, restart};
 use crm_core::model::status;
 
-use super::{base_name, edit, instances, status};
+use super::{base_name, instances, status};
 use crate::access::{Access, Result};
-
-/// How long an idle coordinator gets to finish a restart. One of an older release never does.
-const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(3);
-const POLL: Duration = Duration::from_millis(20);
 
 /// A running instance of a primitive.
 #[derive(Debug, PartialEq, Eq)]
@@ -128,26 +122,12 @@ fn last_operation(cib: &Element, node: &str, name: &str) -> Option<String> {
     Some(format!("{:?} {}", last.call_id(), last.transition_key()?))
 }
 
-/// To be called whenever the cluster has become idle: whether all restarts are over. If the coordinator does not
-/// begin their second half, this does.
+/// Whether all restarts are over, and the cluster is idle.
 ///
 /// # Errors
 /// See [`AccessError`](crate::access::AccessError).
 pub fn are_over(access: &mut dyn Access) -> Result<bool> {
-    let end = Instant::now() + COORDINATOR_TIMEOUT;
-    loop {
-        let cib = access.cib()?;
-        let is_pending =
-            !restart::pending_in(&cib).is_empty() && !status::are_restarts_abandoned(&cib);
-        let is_idle = access.state(None)?.idle;
-        if !is_pending || !is_idle {
-            return Ok(is_idle);
-        }
-        if Instant::now() >= end {
-            break;
-        }
-        std::thread::sleep(POLL);
-    }
-    edit(access, "finish a restart", restart::finish_all)?;
-    Ok(false)
+    let cib = access.cib()?;
+    let is_pending = !restart::pending_in(&cib).is_empty() && !status::are_restarts_abandoned(&cib);
+    Ok(!is_pending && access.state(None)?.idle)
 }

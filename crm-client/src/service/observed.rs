@@ -45,7 +45,7 @@ pub struct Bulletin {
 /// The members' reports and the coordinator's bulletin.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
-    /// The report of each member. A member that has just joined, or runs release 0.3 or older, is missing.
+    /// The report of each member. A member that has just joined is missing.
     pub reports: BTreeMap<String, NodeReport>,
     /// Empty for a user who may not read the whole CIB.
     pub bulletin: Bulletin,

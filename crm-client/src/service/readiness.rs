@@ -212,8 +212,7 @@ impl<'a> Readiness<'a> {
     /// list it as skipped.
     fn active_node_does_without(&self, check: &Check) -> bool {
         self.observed.reports.iter().any(|(node, report)| {
-            lists_skipped_checks(report)
-                && covers_resource(report, check)
+            covers_resource(report, check)
                 && !mentions_subject(report, check)
                 && runs_any(self.cib, node, &check.resources)
         })
@@ -263,12 +262,6 @@ fn variants<'a>(checks: &[NodeCheck<'a>]) -> Vec<Variant<'a>> {
         }
     }
     variants
-}
-
-/// Whether a report lists the checks that were skipped. Every current release does, once its checks have run. Release
-/// 0.4 does not, and is recognized by the missing time.
-fn lists_skipped_checks(report: &NodeReport) -> bool {
-    report.checked_at.is_some()
 }
 
 /// Whether a report has results for a resource of `check`.
@@ -333,7 +326,7 @@ impl<'a> Readiness<'a> {
         evidence.into_iter().collect()
     }
 
-    /// An inconclusive entry for a whole node, if its report is missing, outdated or incomplete.
+    /// An inconclusive entry for a whole node, if its report is missing or outdated.
     fn report_gap(&self, node: &str) -> Option<CheckEvidence> {
         let report = self.observed.reports.get(node);
         let checked_at = report.and_then(|report| report.checked_at);
@@ -348,19 +341,7 @@ impl<'a> Readiness<'a> {
             return Some(unknown("it has not reported any checks"));
         };
 
-        if let Some(reason) = &report.outdated {
-            return Some(unknown(reason));
-        }
-
-        if lists_skipped_checks(report) {
-            return None;
-        }
-        match report.errors.first() {
-            // The checks have not run.
-            Some(error) => Some(unknown(error)),
-            // The report is from release 0.4.
-            None => Some(expected("its release does not report which checks it has skipped")),
-        }
+        report.outdated.as_deref().map(unknown)
     }
 
     /// The evidence from all nodes for each configured primitive.

@@ -29,7 +29,7 @@ pub struct Survey {
     pub is_asked: bool,
 }
 
-/// Between nodes it has the form of release 0.3, `NODE: REASON`.
+/// What a device has failed to tell about a node. Between nodes it has the form `NODE: REASON`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub struct Doubt {

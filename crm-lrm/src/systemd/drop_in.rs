@@ -8,9 +8,6 @@ use super::files::unit_type;
 /// Drop-ins apply in the order of their names, and this one must override the `override.conf` of `systemctl edit`.
 const OURS: &str = "zz-crm.conf";
 
-/// Its name up to release 0.2.0.
-const FORMER: &str = "50-crm.conf";
-
 /// Units that were running during a migration still have this one. It orders them before an alias of the daemon.
 const PACEMAKERS: &str = "50-pacemaker.conf";
 
@@ -49,7 +46,6 @@ impl<'a> DropIn<'a> {
         }
         std::fs::create_dir_all(&self.directory)?;
         std::fs::write(self.path(), text)?;
-        self.remove_file(FORMER)?;
         self.remove_file(PACEMAKERS)?;
         Ok(true)
     }
@@ -57,7 +53,7 @@ impl<'a> DropIn<'a> {
     /// Returns whether there was a file to remove.
     pub(super) fn remove(&self) -> io::Result<bool> {
         let mut removed = false;
-        for name in [OURS, FORMER, PACEMAKERS] {
+        for name in [OURS, PACEMAKERS] {
             removed |= self.remove_file(name)?;
         }
         if removed {

@@ -334,7 +334,7 @@ impl<'a> Unit<'a> {
         } else if self.bus.status(TARGET).await?.activity == Activity::Active {
             &[TARGET]
         } else {
-            // The daemon has a unit file of the administrator's, or of an earlier release.
+            // The daemon has a unit file of the administrator's.
             &DAEMON_UNITS
         };
         let drop_in = DropIn::of(&self.systemd.places.units, self.name);

@@ -34,7 +34,6 @@ async fn a_stop_of_the_previous_daemon_has_failed_unless_its_success_is_known() 
     assert_eq!(after("stop", Some(1)).await, [error, error, stopped]);
     assert_eq!(after("stop", None).await, [error, error, stopped]);
     assert_eq!(after("start", Some(1)).await, [error, ok, stopped]);
-    assert_eq!(after("", None).await, [stopped, ok, stopped], "a note of release 0.3");
 }
 
 #[tokio::test]

@@ -1,7 +1,5 @@
 //! `cluster rotate-key`, which drives the steps of [`crm_messaging::link::rotation`].
 
-use crm_api::legacy::is_unknown_request;
-use crm_api::legacy::topic::KEY_PATH;
 use crm_api::proto::FileCopy;
 use crm_api::topic::Topic;
 use crm_client::access::AccessError;
@@ -91,23 +89,18 @@ fn ask_all(
     nodes: &[String],
     request: &Request,
 ) -> Result<Vec<Status>, Failure> {
-    let older = |node: &str| {
-        let message = Message::error(format!("{node} runs a release that cannot rotate keys"));
-        Failure::from(message.help("upgrade all nodes first; the key is unchanged"))
-    };
-    let answers = ask(session, nodes, request).map_err(|error| match error {
-        AccessError::Invalid(why) if is_unknown_request(&why, KEY_PATH) => older("this node"),
-        other => other.into(),
-    })?;
-    let status = |answer: FileCopy| match answer.trouble.as_str() {
-        "" => Status::from_bytes(&answer.content).ok_or_else(|| older(&answer.node)),
-        why if is_unknown_request(why, KEY_PATH) => Err(older(&answer.node)),
-        why => Err(format!("key rotation failed on {}: {why}", answer.node).into()),
+    let answers = ask(session, nodes, request)?;
+    let status = |answer: FileCopy| {
+        let failed = |why| Failure::from(format!("key rotation failed on {}: {why}", answer.node));
+        match answer.trouble.as_str() {
+            "" => Status::from_bytes(&answer.content).ok_or_else(|| failed("its reply is invalid")),
+            why => Err(failed(why)),
+        }
     };
     answers.into_iter().map(status).collect()
 }
 
-/// A line for each of these nodes whose key file differs from the key in use. Older daemons do not report that.
+/// A line for each of these nodes whose key file differs from the key in use.
 pub fn changed_files(session: &mut Session, nodes: &[String]) -> Vec<String> {
     let answers = ask(session, nodes, &Request::default()).unwrap_or_default();
     let changed = |answer: &FileCopy| {

@@ -2,10 +2,9 @@
 
 mod references;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crm_api::proto::{AttributeUpdate, StateReply};
+use crm_api::proto::StateReply;
 use crm_api::topic::Topic;
 use crm_client::dialog::wait_for;
 use crm_client::failure::advise;
@@ -14,7 +13,6 @@ use crm_client::sys::Hangups;
 use crm_core::cib::Element;
 use crm_core::model::properties::name::{CLUSTER_NAME, MAINTENANCE};
 use crm_core::model::properties::written;
-use crm_core::model::status::{self, NodeState};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 
@@ -155,20 +153,7 @@ fn rename(session: &mut Session, old: &str, new: &str) -> Outcome {
     }
 
     session.note(format!("restarting the daemon of {new}"));
-    let attributes = transient_attributes(&session.access.cib()?, [old, new]);
     restart_daemon(session, new)?;
-    // An older release loses them in a restart, and without its promotion score an instance would be demoted.
-    let kept = transient_attributes(&session.access.cib()?, [old, new]);
-    for (name, value) in attributes.into_iter().filter(|(name, _)| !kept.contains_key(name)) {
-        let update = AttributeUpdate {
-            node: new.into(),
-            name,
-            value: Some(value),
-            transient: true,
-            ..AttributeUpdate::default()
-        };
-        session.access.update_attribute(&update)?;
-    }
     commit(session, |cib| {
         if let Some(record) = record::read(cib, RECORD) {
             written::set_first(
@@ -180,13 +165,6 @@ fn rename(session: &mut Session, old: &str, new: &str) -> Outcome {
         }
     })?;
     wait_until_idle(session, "the cluster to become idle", &[], TIMEOUT)
-}
-
-/// The transient attributes of the node that has one of these names.
-fn transient_attributes(cib: &Element, names: [&str; 2]) -> BTreeMap<String, String> {
-    let is_named = |state: &NodeState<'_>| state.name().is_some_and(|name| names.contains(&name));
-    let all = status::node_states(cib).filter(is_named).flat_map(NodeState::attributes);
-    all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
 /// Agents get the name of their node from the daemon, which reads it when it starts.

@@ -151,14 +151,6 @@ impl Error {
         Error { code, ..self }
     }
 
-    /// An action has no text, but clients of release 0.2 read a position in each of its messages.
-    pub fn with_positions(mut self) -> Error {
-        for message in &mut self.messages {
-            (message.line, message.column) = (message.line.or(Some(1)), message.column.or(Some(1)));
-        }
-        self
-    }
-
     /// The request is well-formed, but cannot be carried out as it is.
     pub fn invalid(text: impl Into<String>) -> Error {
         Error::new(StatusCode::UNPROCESSABLE_ENTITY, text)

@@ -4,7 +4,7 @@ pub mod agent_query;
 mod attribute;
 pub mod client;
 pub mod event;
-mod fence;
+pub mod fence;
 pub mod history_query;
 pub mod legacy;
 pub mod observation;
@@ -15,7 +15,7 @@ pub mod trouble;
 pub mod unit_query;
 
 /// A file beside the socket, with the kernel's boot ID. It exists from when the node becomes an active member until it
-/// leaves cleanly. Release 0.1 never removes it.
+/// leaves cleanly.
 pub const MEMBER_FILE: &str = "quorate";
 
 /// Messages and the service, generated from `proto/crm.proto` by `crm-proto`.

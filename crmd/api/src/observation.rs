@@ -23,9 +23,9 @@ pub const INDEX: &str = "index";
 pub struct NodeReport {
     /// The last readiness checks that have a result.
     pub checks: Vec<Check>,
-    /// Those that have none. This is no [`Outcome`], because release 0.4 rejects a report with an unknown one.
+    /// Those that have none.
     pub unchecked: Vec<Unchecked>,
-    /// When these checks began, in seconds of the epoch. Release 0.4 does not report it.
+    /// When these checks began, in seconds of the epoch. None before the first checks have ended.
     pub checked_at: Option<i64>,
     /// When the node's state directory was created, in seconds of the epoch. Whatever ran under the node's name before
     /// that ran on another installation.

@@ -1,6 +1,5 @@
 //! Facts derived from a daemon's reported state.
 
-use crate::legacy;
 use crate::proto::{CorosyncApi, LinkState, StateReply, TroubleReport};
 use crate::trouble::Trouble;
 
@@ -12,17 +11,9 @@ impl LinkState {
 }
 
 impl StateReply {
-    /// The daemon's problems, each with its sentence, whichever release it runs.
-    pub fn reports(&self) -> Vec<TroubleReport> {
-        if !self.problems.is_empty() {
-            return self.problems.clone();
-        }
-        self.troubles.iter().map(|text| legacy::trouble(text, &self.local_node)).collect()
-    }
-
-    /// The same without the sentences.
+    /// The daemon's problems, without their sentences.
     pub fn typed_troubles(&self) -> Vec<Trouble> {
-        self.reports().iter().map(TroubleReport::trouble).collect()
+        self.problems.iter().map(TroubleReport::trouble).collect()
     }
 
     /// Adds a problem in both of its forms, unless it is listed already.

@@ -288,3 +288,19 @@ impl TroubleReport {
             .unwrap_or_else(|| Trouble::Other(self.text.clone()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_problem_of_a_newer_daemon_keeps_its_text() {
+        let report = |kind: &str| TroubleReport {
+            kind: kind.into(),
+            text: "x".into(),
+            ..Default::default()
+        };
+        assert_eq!(report("Overheated").trouble(), Trouble::Other("x".into()));
+        assert_eq!(report("Leased").trouble(), Trouble::Other("x".into()), "its node is missing");
+    }
+}

@@ -12,8 +12,8 @@ pub struct Unit {
     pub id: String,
     /// systemd starts it at boot.
     pub enabled: bool,
-    /// It is running, starting or stopping. Releases up to 0.3 do not report this.
-    pub active: Option<bool>,
+    /// It is running, starting or stopping.
+    pub active: bool,
     /// Active units that start it as a dependency or on an event.
     pub started_by: Vec<String>,
     /// It is masked, or refuses a manual start or stop.

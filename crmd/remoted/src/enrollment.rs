@@ -23,7 +23,7 @@ pub const DEFAULT_PORT: u16 = 3121;
 /// The subdirectory of a member's state directory for tokens that admit only remote nodes.
 pub const TOKENS: &str = "remote";
 
-/// The host's request. To an older member it looks like a join request without addresses, which is refused.
+/// The host's request. To a member that expects a new member, it looks like a join request without addresses, which is refused.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Request {
     /// The name of the node.
@@ -43,7 +43,7 @@ pub struct Request {
 /// The member's reply.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Reply {
-    /// Why an older member, or any member that expects a request to become a member, refuses.
+    /// Why a member that expects a request to become a member refuses.
     #[prost(string, tag = "1")]
     pub unsupported: String,
     /// Why the request is refused; empty on success.

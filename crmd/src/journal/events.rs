@@ -159,7 +159,7 @@ fn read_file(file: File, query: &EventQuery, limit: usize) -> (Vec<Event>, bool)
             Ok(0) | Err(_) => break,
             Ok(_) => {}
         }
-        let Ok(event) = serde_json::from_slice::<Event>(&line) else { continue };
+        let Some(event) = Event::from_stored(&line) else { continue };
         // A routine cause is written later than the events that have followed it.
         begins_before |= precedes(query, &event) && !event.is_routine();
         if fits(query, &event) {

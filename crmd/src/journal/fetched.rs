@@ -1,5 +1,5 @@
-//! The events that were fetched from other members. They are kept apart from this node's own, in a directory that
-//! older releases ignore.
+//! The events that were fetched from other members. They are kept apart from this node's own, in a directory of
+//! their own.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crm_api::legacy::topic::Call;
 use crm_api::proto::cluster_server::Cluster;
 use crm_api::proto::{self, Event};
 use crm_api::topic::Topic;
@@ -278,14 +277,7 @@ impl Cluster for Service {
         &self,
         request: Request<proto::FileQuery>,
     ) -> Result<Response<proto::FileReply>, Status> {
-        let origin = Origin::of(&request);
-        match Call::Read(request.get_ref().clone())
-            .topic()
-            .is_some_and(|topic| topic.is_for_readers())
-        {
-            true => self.access.reader(origin).await?,
-            false => drop(self.access.local_administrator(origin).await?),
-        }
+        self.access.local_administrator(Origin::of(&request)).await?;
         match self.controller.ask(Wanted::ReadFile(request.into_inner()), REQUEST_TIMEOUT).await? {
             Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
             other => Err(unexpected(&other)),

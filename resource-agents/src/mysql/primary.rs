@@ -36,8 +36,6 @@ const MODES: [(Mode, &str); 4] = [
 ];
 
 /// The record. Its text is `NODE MODE ORIGIN POSITION [covers=NODE,...]`, or only `NODE` if the administrator wrote it.
-///
-/// Older releases ignore `covers=`, and leave it out when they write the record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Primary {
     /// The node's name.

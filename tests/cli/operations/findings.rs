@@ -16,18 +16,9 @@ use super::cluster::{Found, Layout, Node, Running, pairs, primitive, with_promot
 
 const MONITOR: &str = "<operations><op id='@-monitor' name='monitor' interval='10s'/></operations>";
 
-/// Three members, of which n2 runs the given release and answers no query.
-fn with_silent_member(version: &str) -> Running {
-    let mut cluster = Running { silent: vec!["n2".into()], ..Layout::web().cluster() };
-    for member in &mut cluster.state().members {
-        member.daemon_version = if member.name == "n2" { version } else { "0.4.0" }.into();
-    }
-    cluster
-}
-
 #[test]
 fn a_member_that_does_not_answer_is_one_warning() {
-    let cluster = with_silent_member("0.4.0");
+    let cluster = Running { silent: vec!["n2".into()], ..Layout::web().cluster() };
 
     let health = cluster.run("cluster health");
     assert_eq!(health.status, 1);
@@ -37,14 +28,6 @@ fn a_member_that_does_not_answer_is_one_warning() {
 
     let nagios = cluster.run("cluster health --nagios");
     assert!(nagios.status == 1 && nagios.text.contains("on n2 were not checked"), "{nagios:?}");
-}
-
-#[test]
-fn a_member_that_predates_the_checks_is_only_mentioned() {
-    let health = with_silent_member("0.3.0").run("cluster health");
-
-    let note = "on n2 were not checked: its release predates this check";
-    assert!(health.status == 0 && health.text.contains(note), "{health:?}");
 }
 
 #[test]

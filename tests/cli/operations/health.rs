@@ -246,9 +246,9 @@ fn a_node_with_another_name_in_the_node_list_is_reported() {
 fn what_the_daemon_reports_gets_a_code_and_is_listed_once() {
     let mut cluster = web_with(|web| web.nodes[0] = Node::Unreachable);
     cluster.state().local_node = "n2".into();
-    // A daemon of release 0.2 sends only the sentences.
-    cluster.state().troubles =
-        vec!["n1 cannot be fenced: no route to n3".into(), "n3 has another key".into()];
+    let unfenced = Trouble::CannotBeFenced { node: "n1".into(), error: "no route to n3".into() };
+    cluster.state().add_trouble(&unfenced);
+    cluster.state().add_trouble(&Trouble::Other("n3 has another key".into()));
     let wanted = [
         "fencing-failed n1",
         "resource-unclean vip",

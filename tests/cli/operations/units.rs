@@ -56,7 +56,7 @@ fn an_enabled_unit_is_a_warning_with_its_node() {
 
 #[test]
 fn a_unit_that_the_cluster_has_started_since_the_assessment_is_no_stray() {
-    let active = Unit { active: Some(true), ..quick() };
+    let active = Unit { active: true, ..quick() };
     let mut running = cluster("", [active, quick(), quick()], |_| ());
     let assessment = Assessment::new(&running.cib, None, 0);
     let strays = |running: &mut Running| {
@@ -127,21 +127,10 @@ fn a_longer_start_timeout_is_mentioned_and_is_no_problem() {
 }
 
 #[test]
-fn a_node_of_an_older_release_is_named_and_is_no_problem() {
-    let mut mixed = cluster("", everywhere(quick()), |_| ());
-    let (node, path) = ("n3".into(), "systemd units: mariadb.service".into());
-    let trouble = "an absolute path is needed".into();
-    mixed.replies[2] = FileCopy { node, path, trouble, ..FileCopy::default() };
-    let said = mixed.run("cluster health");
-    let note = "the systemd units on n3 were not checked: its release predates this check";
-    assert!(said.status == 0 && said.text.contains(note), "{said:?}");
-}
-
-#[test]
 fn another_member_that_does_not_start_at_boot_is_mentioned() {
     let health = |daemon: Unit| {
         let mut running = cluster("", everywhere(quick()), |_| ());
-        let daemon = Unit { active: Some(true), ..daemon };
+        let daemon = Unit { active: true, ..daemon };
         let units =
             Units::from([("mariadb.service".into(), quick()), ("crm.service".into(), daemon)]);
         running.replies[1].content = serde_json::to_vec(&units).unwrap().into();
@@ -183,7 +172,7 @@ fn a_unit_that_another_starts_or_that_refuses_jobs_is_a_warning() {
 
 #[test]
 fn a_unit_that_is_active_where_the_cluster_does_not_run_it_is_a_warning() {
-    let active = || Unit { active: Some(true), ..quick() };
+    let active = || Unit { active: true, ..quick() };
     let stop = |node| format!("unit-enabled: run 'systemctl stop mariadb.service' on {node}");
     assert_eq!(advice(&cluster("", [quick(), active(), quick()], |_| ())), [stop("n2")]);
     let running = cluster("", [active(), quick(), active()], |layout| {
@@ -213,7 +202,7 @@ fn with_agent(parameters: &[(&str, &str)], units: [Unit; 3]) -> Running {
 
 #[test]
 fn the_distributions_database_unit_competes_with_the_agent() {
-    let units = || [quick(), enabled(), Unit { active: Some(true), ..quick() }];
+    let units = || [quick(), enabled(), Unit { active: true, ..quick() }];
     let disable =
         |node| format!("unit-enabled: run 'systemctl disable --now mariadb.service' on {node}");
     let own = [("datadir", "/srv/db"), ("pid", "/run/db/pid"), ("socket", "/run/db/socket")];

@@ -19,7 +19,7 @@ pub type SecretReader = fn(&str, Secret<'_>) -> std::result::Result<String, Stri
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unreadable {
     Refused,
-    /// The value in force stays, or else the text of the reference. Earlier releases took that for the value.
+    /// The value in force stays, or else the text of the reference.
     Tolerated,
     /// The value in force stays, or else a placeholder.
     NotCompared,

@@ -70,7 +70,7 @@ impl Collector<'_> {
             if is_last {
                 let remark = || format!("the oldest {left_out} events of {node}; use -f and -t");
                 self.remarks.extend((left_out > 0).then(remark));
-                return Ok(pieces.into_iter().rev().flatten().map(Event::completed).collect());
+                return Ok(pieces.into_iter().rev().flatten().collect());
             }
         }
     }

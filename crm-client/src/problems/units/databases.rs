@@ -45,10 +45,10 @@ pub(super) fn check(
         let installed = UNITS.iter().filter_map(|name| units.get(*name));
         for unit in installed.filter(|unit| seen.insert(&unit.id)) {
             let state = match (unit.enabled, unit.active) {
-                (true, Some(true)) => "enabled and active",
-                (true, _) => "enabled",
-                (false, Some(true)) => "active",
-                (false, _) => continue,
+                (true, true) => "enabled and active",
+                (true, false) => "enabled",
+                (false, true) => "active",
+                (false, false) => continue,
             };
             let fact = format!("{} is {state} on {node}", unit.id);
             if has_own_files(it, rsc) {
@@ -58,7 +58,7 @@ pub(super) fn check(
             let text =
                 format!("{fact}: its server can prevent the start of {id}, or be mistaken for it");
             let mut help = format!("run 'systemctl disable --now {}' on {node}", unit.id);
-            if unit.active != Some(false) && runs_on(it, rsc, node) {
+            if unit.active && runs_on(it, rsc, node) {
                 help +=
                     &format!("; if that server is serving as {id}, the cluster then restarts it");
             }

@@ -77,13 +77,6 @@ fn a_doubtful_failure_is_decided_by_the_other_nodes() {
 }
 
 #[test]
-fn a_report_of_release_0_4_is_read_and_does_not_claim_to_be_complete() {
-    let json = r#"{"checks":[{"need":"file","subject":"/etc/a","resources":["web"],"outcome":{"present":""}}]}"#;
-    let released = serde_json::from_str(json).unwrap();
-    assert_eq!(results(passing(), Some(released), "web"), [(Passed, false), (CouldNotTell, true)]);
-}
-
-#[test]
 fn a_program_that_only_the_unit_of_the_standby_names_is_missed() {
     let program = |subject: &str, outcome| {
         let mut report = report(outcome);

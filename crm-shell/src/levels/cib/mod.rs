@@ -289,9 +289,6 @@ fn commit_copy(session: &mut Session, copy: &Element, name: &str) -> Result<Elem
         let configuration = copy.child("configuration").ok_or("the copy has no configuration")?;
         session.access.commit(&base, configuration, &terms.note.command)?;
     }
-    if let Some(text) = session.access.unselected_rules(&before, copy) {
-        session.warn(text);
-    }
     Ok(before)
 }
 

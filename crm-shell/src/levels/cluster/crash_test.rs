@@ -93,7 +93,7 @@ fn disturbed(session: &mut Session, node: &str, since: Duration) -> Result<Vec<S
     let devices: Vec<&str> = devices.filter_map(Element::id).collect();
     let events = session.access.events(&query)?.into_iter().filter(|event| {
         let name = event.resource.split(':').next().unwrap_or_default();
-        !devices.contains(&name) && matches!(event.action(), "start" | "stop")
+        !devices.contains(&name) && matches!(event.action.as_str(), "start" | "stop")
     });
     Ok(events.map(|event| event.text).collect())
 }

@@ -20,11 +20,9 @@ use crm_client::access::{Access, AccessError};
 use crm_client::describe::ctime;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_messaging::config::ClusterConf;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::conf_file::read_config;
 use crate::daemon::{
     RESTART_WITHIN, has_ended, has_unit, idle_within, service, start_local, wait_for_members,
     wait_until_up,
@@ -422,8 +420,7 @@ fn links(state: &StateReply) -> impl Iterator<Item = Link<'_>> {
             round_trip_ms: link.round_trip_us.map(|us| us as f64 / 1000.0),
             asked: link.asked,
             multicast: link.multicast,
-            // A node of an older release answers none: that is no loss.
-            lost: if link.round_trip_us.is_some() { link.lost } else { 0 },
+            lost: link.lost,
         })
     })
 }
@@ -513,19 +510,7 @@ pub(crate) fn takes_the_quorum(
     access: &mut dyn Access,
     state: &StateReply,
 ) -> Result<bool, Failure> {
-    // The file may have been changed since the daemon has read it, so it is only asked if the daemon does not say.
-    let by_file = || {
-        let config = ClusterConf::parse("cluster.conf", &read_config().ok()?).ok()?;
-        Some(
-            state.quorate
-                && config.lacks_quorum_without(
-                    &state.local_node,
-                    &state.online_peers(),
-                    state.device_works(),
-                ),
-        )
-    };
-    if state.needed_for_quorum.or_else(by_file) != Some(true) {
+    if state.needed_for_quorum != Some(true) {
         return Ok(false);
     }
     let cib = access.cib()?;

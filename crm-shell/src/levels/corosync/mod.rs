@@ -419,9 +419,7 @@ fn del_node(session: &mut Session, call: &Call<'_>) -> Outcome {
         let query = EventQuery { nodes: vec![name.clone()], limit: 100, ..EventQuery::default() };
         let past = session.access.events(&query).unwrap_or_default();
         if session.access.is_live()
-            && past
-                .iter()
-                .any(|event| event.kind == "membership" && event.action() == Event::REMOVED)
+            && past.iter().any(|event| event.kind == "membership" && event.action == Event::REMOVED)
         {
             session.note(format!("{name} is not in cluster.conf any more"));
             return Ok(());

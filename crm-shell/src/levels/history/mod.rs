@@ -84,7 +84,7 @@ fn matters(event: &Event) -> bool {
         "operation" => {
             event.failed
                 || matches!(
-                    event.action(),
+                    event.action.as_str(),
                     "start" | "stop" | "promote" | "demote" | "migrate_to" | "migrate_from"
                 )
         }

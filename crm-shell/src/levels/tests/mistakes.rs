@@ -1,4 +1,4 @@
-//! Slips that the schema would accept, and notation of older releases that must keep working.
+//! Slips that the schema would accept, and notation of older Pacemaker releases that must keep working.
 
 use super::Shell;
 

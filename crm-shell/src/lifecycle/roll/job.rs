@@ -1,7 +1,7 @@
 //! The part of a roll that runs on the drained node.
 //!
 //! The command runs detached from the daemon, because it may upgrade and restart it. Its output and exit status go
-//! to `roll/ID` in the state directory. Plain shell commands manage that, so that the node may run an older release.
+//! to `roll/ID` in the state directory. Plain shell commands manage that, so that it does not depend on the installed release.
 
 use std::time::Duration;
 

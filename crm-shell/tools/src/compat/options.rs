@@ -99,8 +99,6 @@ pub const PLAIN: Group = Group {
 pub struct Parsed {
     /// Name and value of each option.
     pub options: Vec<(&'static str, Option<String>)>,
-    /// The commands that another one has overridden.
-    overridden: Vec<(&'static str, Option<String>)>,
     /// Everything else.
     pub operands: Vec<String>,
     /// The options whose long name was written.

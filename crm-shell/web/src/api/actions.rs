@@ -216,7 +216,7 @@ fn predict(connection: &mut Connection, cib: &Element, action: &Action) -> Resul
 }
 
 pub fn apply(call: &Call, request: ActionRequest) -> Result<Written> {
-    carry_out(call, request).map_err(Error::with_positions)
+    carry_out(call, request)
 }
 
 fn carry_out(call: &Call, request: ActionRequest) -> Result<Written> {

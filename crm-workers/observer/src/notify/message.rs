@@ -7,7 +7,7 @@ pub const MAX_SUBJECT: usize = 200;
 /// A usual body has less than 600 bytes. Only the advice of an agent can be much longer.
 const MAX_BODY: usize = 3000;
 
-/// What has begun an alarm. Release 0.4 cannot read a ledger with any other kind.
+/// What has begun an alarm. Release 0.5 cannot read a ledger with any other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {

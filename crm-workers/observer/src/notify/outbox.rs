@@ -93,29 +93,17 @@ mod tests {
     }
 
     #[test]
-    fn release_0_4_0_can_read_the_queues() {
-        #[derive(Default, Deserialize)]
-        #[serde(default)]
-        struct Released {
-            pending: Vec<Message>,
-            omitted: usize,
-            sent: Vec<i64>,
-            last_attempt: i64,
-            failures: usize,
-            error: String,
-        }
-        let mock = Mock::start(|_| answer("503 Service Unavailable", ""));
-        let mut outbox = Outbox::default();
-        let news = [message("1", "PROBLEM: a", "")];
-        outbox.deliver(&[recipient("a", &mock)], &news, &sender(), 9);
+    fn a_queue_that_release_0_4_has_stored_is_delivered() {
+        let stored = r#"{"a":{"pending":[{"kind":"incident","id":"0a1b2c3d","resolved":false,
+            "subject":"PROBLEM: web is down","body":""}],"omitted":0,"sent":[5],"last_attempt":9,"failures":1,
+            "error":"the server answered with 503 Service Unavailable"}}"#;
+        let mut outbox: Outbox = serde_json::from_str(stored).unwrap();
+        let mock = Mock::start(|_| answer("200 OK", "ok"));
 
-        let stored = serde_json::to_string(&outbox).unwrap();
-        let queues: BTreeMap<String, Released> = serde_json::from_str(&stored).unwrap();
-        let queue = &queues["a"];
-        assert_eq!(queue.pending, news);
-        assert_eq!((queue.omitted, queue.sent.len(), queue.last_attempt), (0, 0, 9));
-        assert_eq!(queue.failures, 1);
-        assert_eq!(queue.error, "the server answered with 503 Service Unavailable");
+        outbox.deliver(&[recipient("a", &mock)], &[], &sender(), 1000);
+
+        let text = mock.requests()[0].document["text"].to_string();
+        assert!(text.contains("PROBLEM: web is down"), "{text}");
     }
 
     #[test]

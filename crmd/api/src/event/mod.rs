@@ -1,10 +1,10 @@
 //! What an event reports, apart from its text.
 
 mod code;
+mod stored;
 
 use std::fmt::{self, Write as _};
 
-use crate::legacy;
 use crate::proto::Event;
 pub use code::{Code, PreviousEnd};
 
@@ -64,21 +64,6 @@ impl Event {
 
     /// The action of a commit that a resource agent has made, and no administrator.
     pub const RECORDED: &str = "recorded";
-
-    /// The field `action`, also for an event that was recorded by a release without that field.
-    pub fn action(&self) -> &str {
-        if self.action.is_empty() { legacy::event_action(self) } else { &self.action }
-    }
-
-    /// The event with the fields that an older release does not record.
-    #[must_use]
-    pub fn completed(self) -> Event {
-        let exit_code = self.exit_code.or_else(|| legacy::event_exit_code(&self));
-        let action_count = self.action_count.or_else(|| legacy::event_action_count(&self));
-        let fenced =
-            if self.fenced.is_empty() { legacy::event_fenced(&self) } else { self.fenced.clone() };
-        Event { action: self.action().into(), exit_code, action_count, fenced, ..self }
-    }
 }
 
 #[cfg(test)]

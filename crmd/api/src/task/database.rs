@@ -78,8 +78,8 @@ pub struct DatabaseFacts {
     pub local_bytes: Option<u64>,
     /// Some of the schemas in it, without the server's own.
     pub local_schemas: Vec<String>,
-    /// None from release 0.4.
-    pub server: Option<LocalServer>,
+    /// The options and the data directory of the node's own server.
+    pub server: LocalServer,
 }
 
 /// The settings of a node's own server.

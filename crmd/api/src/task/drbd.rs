@@ -71,7 +71,7 @@ pub struct DrbdFacts {
     pub handlers: Option<String>,
     /// The handlers find the cluster's commands.
     pub has_links: bool,
-    /// The content of [`COMMON_FILE`]; none if it cannot be read, or the node has an older release.
+    /// The content of [`COMMON_FILE`]; none if it cannot be read.
     pub common: Option<String>,
     /// All configured resources.
     pub definitions: Vec<Definition>,

@@ -163,7 +163,7 @@ impl Recipient<'_> {
         }
 
         Err(failure(format!(
-            "{} does not answer: it serves another replica, has no monitor, or runs an older release",
+            "{} does not answer: it serves another replica, or has no monitor",
             self.primary
         )))
     }

@@ -146,7 +146,7 @@ impl Teller {
 /// The notice for the event of an operation, if Pacemaker would send one.
 fn result(event: &Event, cib: &Element) -> Option<Notice> {
     let rc = event.exit_code?;
-    let is_unrecorded = matches!(event.action(), "cancel" | "delete" | "notify");
+    let is_unrecorded = matches!(event.action.as_str(), "cancel" | "delete" | "notify");
     if is_unrecorded || !event.failed && rc == NOT_RUNNING {
         return None;
     }
@@ -154,7 +154,7 @@ fn result(event: &Event, cib: &Element) -> Option<Notice> {
         return Some(failure);
     }
 
-    let target_rc = match event.action() {
+    let target_rc = match event.action.as_str() {
         "monitor" if event.interval_ms == 0 => NOT_RUNNING,
         _ if event.failed => 0,
         _ => rc,
@@ -163,7 +163,7 @@ fn result(event: &Event, cib: &Element) -> Option<Notice> {
     Some(Notice {
         node: event.node.clone(),
         resource: Some(event.resource.clone()),
-        task: event.action().into(),
+        task: event.action.clone(),
         target_rc,
         rc,
         status,
@@ -173,7 +173,7 @@ fn result(event: &Event, cib: &Element) -> Option<Notice> {
 
 /// The same failure in the status section, which also has its expected exit code and its execution status.
 fn recorded_failure(event: &Event, cib: &Element) -> Option<Notice> {
-    let key = format!("{}_{}_{}", event.resource, event.action(), event.interval_ms);
+    let key = format!("{}_{}_{}", event.resource, event.action, event.interval_ms);
     let all =
         status::node_named(cib, &event.node)?.resources().flat_map(ResourceHistory::operations);
     let mut failures = all.filter(|op| op.is_last_failure() && op.key() == Some(&key));

@@ -75,7 +75,7 @@ pub const fn refusal(options: &'static str, text: &'static str) -> Objection {
     Objection { options, beside: "", text, is_refusal: true }
 }
 
-/// As [`refusal`], for options that an earlier release accepted: the command runs without them.
+/// As [`refusal`], but the command runs without these options.
 pub const fn warning(options: &'static str, text: &'static str) -> Objection {
     Objection { is_refusal: false, ..refusal(options, text) }
 }
@@ -168,8 +168,6 @@ impl Commands {
                 chosen => format!("--{chosen} cannot be used with --{name}"),
             });
         }
-        parsed.overridden =
-            parsed.options.iter().filter(|(name, _)| is_overridden(name)).cloned().collect();
         parsed.options.retain(|(name, _)| given.contains(name));
         parsed.command = chosen;
         Ok(warnings)
@@ -191,19 +189,6 @@ impl Commands {
             let default = self.all.iter().find(|command| command.is_default)?;
             Some((default.chosen_by.split_whitespace().next().unwrap_or_default(), default))
         })
-    }
-}
-
-impl Parsed {
-    /// Selects a command that a later one on the line has overridden. Returns false if it was not given.
-    pub fn fall_back_to(&mut self, command: &'static str) -> bool {
-        let Some(option) = self.overridden.iter().rfind(|(name, _)| *name == command) else {
-            return false;
-        };
-        self.options.retain(|(name, _)| *name != self.command);
-        self.options.push(option.clone());
-        self.command = command;
-        true
     }
 }
 

@@ -95,18 +95,7 @@ pub(super) const CRM_ATTRIBUTE: Tool = Tool {
         check_wait(run)?;
         let target = Target::of(run)?;
         let default = run.options.last("default").map(str::to_string);
-        match target.work(run, default.as_deref()) {
-            // With `-v 1 -G`, release 0.2 has set the value, and release 0.3 queries it as Pacemaker does.
-            Err(failure)
-                if failure.exit == Exit::NO_SUCH
-                    && run.access.is_live()
-                    && run.options.fall_back_to("update") =>
-            {
-                run.out.log("crm_attribute: warning: there is no value to query, so --update applies; give only one command");
-                target.work(run, None)
-            }
-            outcome => outcome,
-        }
+        target.work(run, default.as_deref())
     },
 };
 

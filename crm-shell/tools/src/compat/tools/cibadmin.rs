@@ -259,11 +259,7 @@ fn work(run: &mut Run<'_>) -> Done {
                         'crm_resource --cleanup' and 'crm_attribute -l reboot' change it";
             return Err(Failure::call(Exit(4), text));
         }
-        store(run, &base, &cib)?;
-        if let Some(text) = run.access.unselected_rules(&base, &cib) {
-            run.out.error(&format!("WARNING: {text}"));
-        }
-        Ok(())
+        store(run, &base, &cib)
     };
     // A replacement or patch names the version it is for; standard input can be read only once.
     if ["replace", "patch", "xml-pipe"].into_iter().any(asked) {

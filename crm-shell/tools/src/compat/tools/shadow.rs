@@ -218,9 +218,6 @@ fn with_copy(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Done 
                 let text = format!("Could not commit shadow instance '{name}' to the CIB: {text}");
                 Failure::new(exit, text)
             })?;
-            if let Some(text) = run.access.unselected_rules(&base, &changed) {
-                run.out.error(&format!("WARNING: {text}"));
-            }
             if !run.is_newer() {
                 remind(run, name);
             }

@@ -31,7 +31,7 @@ const MAX_PAUSE: i64 = 900;
 /// For so long, dropped messages are a problem.
 const LOSS_SHOWN: i64 = 600;
 
-/// Release 0.4.0 reads and writes the fields up to `error`.
+/// The messages that one recipient has yet to get, and how their delivery has fared.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Queue {

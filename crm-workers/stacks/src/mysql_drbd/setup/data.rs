@@ -150,13 +150,13 @@ fn check_kept(
 
         // After an interrupted setup, clients may have returned to the original.
         let local_schemas = &store.database.local_schemas;
-        let may_be_newer = store.server.is_running || database.schemas.is_empty();
+        let may_be_newer = store.database.server.is_running || database.schemas.is_empty();
         if !is_decided && !local_schemas.is_empty() && may_be_newer {
             return Err(format!(
                 "the volume has a database ({}), and {node} has another in {} ({}) that may be in use; add data=keep to serve the \
                  first, or data=replace from={node} to serve the second",
                 listed(&database.schemas),
-                store.server.directory,
+                store.database.server.directory,
                 listed(local_schemas)
             ));
         }
@@ -167,11 +167,11 @@ fn check_kept(
 /// Fails if a running server uses another data directory than the configured one, unless `source` settles which is
 /// meant.
 fn require_known_directory(request: &Request, node: &str, store: &Store) -> Result<(), String> {
-    match &store.server.other_directory {
+    match &store.database.server.other_directory {
         Some(other) if request.get("source").is_none() => Err(format!(
             "a server on {node} uses {other}, but the data directory according to {} is {}; name the right one with source=PATH, or add from=none to move no database in",
             request.text("config"),
-            store.server.directory
+            store.database.server.directory
         )),
         _ => Ok(()),
     }
@@ -185,7 +185,7 @@ fn require_no_database(request: &Request, node: &str, store: &Store) -> Result<(
 
     Err(format!(
         "{node} has a database in {} ({}); add from={node} to move it in, or from=none to stop it and begin with an empty one",
-        store.server.directory,
+        store.database.server.directory,
         listed(&store.database.local_schemas)
     ))
 }
@@ -196,11 +196,11 @@ fn check_source(request: &Request, node: &str, store: &Store) -> Result<(), Stri
     if store.database.local_bytes.is_none() {
         return Err(format!(
             "{node} has no database in {}; name its data directory with source=PATH",
-            store.server.directory
+            store.database.server.directory
         ));
     }
 
-    if let Some(link) = &store.server.external_table {
+    if let Some(link) = &store.database.server.external_table {
         return Err(format!(
             "{node}: {link} refers to a table outside the data directory, which would not be replicated; recreate the table without DATA DIRECTORY"
         ));
@@ -260,7 +260,7 @@ pub fn remarks(origin: Origin<'_>, volume: &Volume<'_>, stores: &Stores<'_>) -> 
         } else if !store.database.local_schemas.is_empty() {
             remarks.push(format!(
                 "The database in {} of {node} ({}) is NOT copied or served. Its files stay as they are.",
-                store.server.directory,
+                store.database.server.directory,
                 listed(&store.database.local_schemas)
             ));
         }

@@ -8,7 +8,7 @@ use std::num::NonZeroU16;
 use std::ops::RangeInclusive;
 
 use crm_api::task::Task;
-use crm_api::task::database::{DATA, DatabaseTask, FileSystem, Storage, VolumeCopy};
+use crm_api::task::database::{DATA, DatabaseFacts, DatabaseTask, FileSystem, Storage, VolumeCopy};
 use crm_api::task::drbd::{DrbdFacts, DrbdTask};
 use crm_api::task::host::{Address, HostFacts};
 use crm_drbd::definition::{Definition, Host};
@@ -232,11 +232,13 @@ fn fill_task(origin: Origin<'_>, storage: Storage) -> Option<DatabaseTask> {
     match origin {
         Origin::Volume => None,
         Origin::Empty => Some(DatabaseTask::Initialize(storage)),
-        Origin::Node(_, Store { server, .. }) => Some(DatabaseTask::MoveIn(Storage {
-            local: server.directory.clone(),
-            options: server.in_use.clone(),
-            ..storage
-        })),
+        Origin::Node(_, Store { database: DatabaseFacts { server, .. }, .. }) => {
+            Some(DatabaseTask::MoveIn(Storage {
+                local: server.directory.clone(),
+                options: server.in_use.clone(),
+                ..storage
+            }))
+        }
     }
 }
 

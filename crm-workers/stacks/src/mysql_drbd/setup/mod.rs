@@ -170,12 +170,8 @@ fn examine_store(
     dialog: &mut dyn Dialog,
     node: &str,
     path: String,
-    mut database: DatabaseFacts,
+    database: DatabaseFacts,
 ) -> Result<Store, Failure> {
-    let server = database.server.take().ok_or_else(|| {
-        format!("{node} runs an older release, which cannot report where the database has its files; upgrade it first")
-    })?;
-
     let disk: DiskFacts =
         dispatch::run_on(dialog, node, Task::Host(HostTask::InspectDisk(path.clone())))?;
     let copy = if disk.has_metadata {
@@ -184,7 +180,7 @@ fn examine_store(
     } else {
         None
     };
-    Ok(Store { path, disk, copy, database, server })
+    Ok(Store { path, disk, copy, database })
 }
 
 /// Gathers the facts of all `drbd_nodes`. That list must begin with the `stores`, in the same order.

@@ -86,7 +86,7 @@ fn default_options(request: &Request, origin: Origin<'_>) -> Result<String, Stri
 /// The options with which the cluster would start the server on a node.
 fn effective(request: &Request, store: &Store) -> Options {
     let data = format!("--datadir={}/{DATA}", request.text("directory"));
-    Options(store.server.configured.clone()).then(&data).then(request.text("options"))
+    Options(store.database.server.configured.clone()).then(&data).then(request.text("options"))
 }
 
 /// Adds options that move a binary log from outside the volume into the data directory. Returns a remark for each move.
@@ -119,9 +119,10 @@ fn relocate_binary_log(request: &mut Request, reference: &Store) -> Vec<String> 
 /// Checks that a database that is moved in has no files besides those that are copied: its data directory and binary
 /// log.
 fn check_original(node: &str, store: &Store) -> Result<(), String> {
-    let options = Options(store.server.in_use.clone());
+    let options = Options(store.database.server.in_use.clone());
     let is_left_behind = |place: &Place<'_>| {
-        place.content != Content::BinaryLog && !place.directory.starts_with(&store.server.directory)
+        place.content != Content::BinaryLog
+            && !place.directory.starts_with(&store.database.server.directory)
     };
 
     match places::all(&options).into_iter().find(is_left_behind) {

@@ -1,6 +1,6 @@
 //! The facts about a *store*: a node that has a disk for the DRBD resource, as opposed to a diskless voter.
 
-use crm_api::task::database::{DatabaseFacts, LocalServer, VolumeCopy};
+use crm_api::task::database::{DatabaseFacts, VolumeCopy};
 use crm_api::task::host::DiskFacts;
 
 /// The disk and the database server of one node.
@@ -13,8 +13,6 @@ pub struct Store {
     pub copy: Option<VolumeCopy>,
     /// The installed server, and the database outside the volume.
     pub database: DatabaseFacts,
-    /// The options and the data directory of the node's own server.
-    pub server: LocalServer,
 }
 
 /// Stores with the names of their nodes.

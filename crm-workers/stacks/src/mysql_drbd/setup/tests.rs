@@ -16,7 +16,7 @@ fn node(number: u8) -> Node {
         disk: DiskFacts { bytes: 1000, ..Default::default() },
         ..Store::default()
     });
-    store(&mut node).server.directory = "/var/lib/mysql".into();
+    store(&mut node).database.server.directory = "/var/lib/mysql".into();
     store(&mut node).database.is_mariadb = true;
     node
 }
@@ -163,7 +163,7 @@ fn doubts_about_the_data_are_refused() {
 
     type Change = fn(&mut Node);
     let cases: [(&str, Change, &str); 8] = [
-        ("from=n1", |node| store(node).server.is_running = true, "add data=keep"),
+        ("from=n1", |node| store(node).database.server.is_running = true, "add data=keep"),
         ("", |node| copy(node, VolumeCopy::Inconsistent), "no node has a complete one"),
         ("", |node| copy(node, VolumeCopy::Unreadable("I/O error".into())), "cannot tell"),
         ("", |node| copy(node, files(Some("ibdata1"))), "has files (ibdata1)"),
@@ -206,7 +206,7 @@ fn a_file_with_another_layout_is_saved() {
 #[test]
 fn files_for_a_recovery_are_relocated_or_refused() {
     let with = |options: &'static str| {
-        move |node: &mut Node| store(node).server.configured = options.into()
+        move |node: &mut Node| store(node).database.server.configured = options.into()
     };
 
     let plan = planned_for_both("", with("--log-bin=/var/log/mysql/bin.log --socket=/run/s"));
@@ -237,13 +237,14 @@ fn only_the_whole_database_in_use_is_moved_in() {
         })
     };
 
-    let plan = moved(|store| store.server.directory = "/data/mysql".into());
+    let plan = moved(|store| store.database.server.directory = "/data/mysql".into());
     assert_words(&plan.unwrap(), &["n2: copy /data/mysql"], &[]);
-    let error = moved(|store| store.server.other_directory = Some("/data/mysql".into()));
+    let error = moved(|store| store.database.server.other_directory = Some("/data/mysql".into()));
     assert_words(&error.unwrap_err(), &["uses /data/mysql", "source=PATH"], &[]);
-    let error = moved(|store| store.server.in_use = "--innodb-undo-directory=/undo".into());
+    let error =
+        moved(|store| store.database.server.in_use = "--innodb-undo-directory=/undo".into());
     assert_words(&error.unwrap_err(), &["would not be copied"], &[]);
-    let error = moved(|store| store.server.external_table = Some("t.isl".into()));
+    let error = moved(|store| store.database.server.external_table = Some("t.isl".into()));
     assert_words(&error.unwrap_err(), &["DATA DIRECTORY"], &[]);
 }
 

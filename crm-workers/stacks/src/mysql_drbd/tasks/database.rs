@@ -81,7 +81,7 @@ fn inspect(Storage { fstype, directory, config, local, .. }: &Storage) -> Result
             files.iter().filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len());
         facts.local_bytes = Some(sizes.sum());
     }
-    Ok(DatabaseFacts { server: Some(server), ..facts })
+    Ok(DatabaseFacts { server, ..facts })
 }
 
 /// Describes the server of the local data directory, running or not.

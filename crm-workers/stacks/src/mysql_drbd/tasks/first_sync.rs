@@ -7,7 +7,7 @@ use crate::machine::Result;
 
 /// Declares the copies of a new resource equal, so that no full synchronization is needed.
 pub(super) fn skip(name: &str) -> Result {
-    // The wizard of release 0.4 also sends this task for a resource that has data.
+    // Copies that have data must never be declared equal.
     if is_new(&status(name)?) {
         drbdadm(&["new-current-uuid", "--clear-bitmap"], &format!("{name}/0"))?;
     }

@@ -82,10 +82,6 @@ fn describe(root: &Path, fstype: &str) -> Result<FileSystem> {
 pub(super) fn format(Storage { fstype, resource, .. }: &Storage) -> Result {
     as_primary(resource, |device| {
         let signatures = disk::signatures(device)?;
-        // The wizard of release 0.4 also sends this task for a volume that is formatted.
-        if signatures.contains(fstype) {
-            return Ok(());
-        }
         if !signatures.is_empty() || !disk::begins_blank(device)? {
             return Err(format!("{device} has data, and was not formatted"));
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crm_api::legacy::{FenceRefusal, fence_refusal};
+use crm_api::fence::{FenceRefusal, fence_refusal};
 use crm_api::proto;
 use crm_client::access::AccessError;
 use crm_core::devices::Devices;

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use crm_client::access::AccessError;
 use crm_client::resources::restart::{Restart, are_over};
 use crm_core::cib::Element;
 
@@ -12,6 +13,8 @@ use crate::exit::Exit;
 
 /// How long to wait where nothing is said.
 const PATIENCE: Duration = Duration::from_secs(3600);
+/// The pause before an idle cluster is asked again about a restart.
+const POLL: Duration = Duration::from_millis(20);
 
 /// `--wait`: until the cluster has nothing to do.
 pub(super) fn wait(run: &mut Run<'_>) -> Done {
@@ -22,7 +25,8 @@ pub(super) fn wait(run: &mut Run<'_>) -> Done {
 
 /// `--restart`. The cluster completes it even if this command times out or is killed.
 pub(super) fn restart(run: &mut Run<'_>) -> Done {
-    let deadline = Instant::now() + run.timeout().unwrap_or(PATIENCE);
+    let timeout = run.timeout().unwrap_or(PATIENCE);
+    let deadline = Instant::now() + timeout;
     let (node, is_promoted_only) =
         (run.options.last("node").map(str::to_string), run.options.has("promoted"));
     let cib = run.cib()?;
@@ -71,6 +75,11 @@ pub(super) fn restart(run: &mut Run<'_>) -> Done {
         if are_over(run.access.as_mut())? {
             break;
         }
+        // The coordinator can be idle for a moment between the two halves of a restart.
+        if Instant::now() >= deadline {
+            return Err(AccessError::TimedOut(timeout).into());
+        }
+        std::thread::sleep(POLL);
     }
     restart.verify(&run.cib()?).map_err(|why| {
         run.out.error(&format!("Could not complete restart of {name}: {why}"));

@@ -1128,7 +1128,7 @@ pub struct Inquiry {
     /// The user who asked for a command or a file to be written.
     #[prost(string, tag = "140")]
     pub author: ::prost::alloc::string::String,
-    /// As in NodeQuery. `what` is then only for members that run a release up to 0.3.
+    /// As in NodeQuery. `what` is then absent.
     #[prost(string, tag = "141")]
     pub topic: ::prost::alloc::string::String,
     #[prost(oneof = "inquiry::What", tags = "3, 4, 5, 6")]
@@ -1175,15 +1175,6 @@ pub struct FileWanted {
     /// Not its content.
     #[prost(bool, tag = "2")]
     pub digest_only: bool,
-    /// As in FileQuery.
-    #[prost(bool, tag = "80")]
-    pub fence_devices: bool,
-    #[prost(string, repeated, tag = "81")]
-    pub units: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "82")]
-    pub agents: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, tag = "83")]
-    pub history: ::prost::alloc::string::String,
 }
 /// Read cluster.conf again and take what can be taken while the daemon runs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

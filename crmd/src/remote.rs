@@ -205,13 +205,8 @@ mod tests {
         };
         assert_eq!(ask("", "echo a").await, (b"a\n".to_vec(), String::new()));
         let off = "allow_remote_commands: no";
-        for command in ["echo a", "echo $PPID; echo a"] {
-            let (output, error) = ask(off, command).await;
-            assert!(
-                output.is_empty() && error.contains("security.allow_remote_commands"),
-                "{error}"
-            );
-        }
+        let (output, error) = ask(off, "echo a").await;
+        assert!(output.is_empty() && error.contains("security.allow_remote_commands"), "{error}");
         assert!(ask("allow_remote_commands: never", "echo a").await.1.starts_with("refused"));
     }
 

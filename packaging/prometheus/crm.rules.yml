@@ -50,7 +50,7 @@ groups:
           description: "Run 'crm cluster health' for the next step."
 
       - alert: CrmSplitBrainRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|agent-conflict|vrrp-two-masters|ticket-expired|configuration-forked|primary-conflict|node-duplicated"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|agent-conflict|vrrp-two-masters|ticket-expired|primary-conflict|node-duplicated"})
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"
           description: "Data may diverge. Run 'crm cluster health'."
@@ -71,7 +71,7 @@ groups:
           description: "Run 'crm status' to see what the cluster is waiting for."
 
       - alert: CrmResourceDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"operation-failed|resource-left-stopped|clone-degraded|unit-enabled|resource-duplicated|resource-unsupported|vrrp-mismatch|vrrp-unavailable"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"operation-failed|resource-left-stopped|clone-degraded|unit-enabled|resource-duplicated|vrrp-mismatch|vrrp-unavailable"})
         for: 1m
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"

@@ -85,8 +85,6 @@ codes! {
         "The node must be fenced, and fencing has failed or is not possible.";
     FencingUnconfirmed "fencing-unconfirmed" Critical Node
         "Recovery waits until an administrator confirms that the node is powered off.";
-    ConfigurationForked "configuration-forked" Critical Node
-        "The node has configuration changes that a member of an older release cannot merge, and is excluded.";
     PrimaryConflict "primary-conflict" Critical Resource
         "The clone was promoted on both sides of a partition, so the other side's copy is not promoted.";
     NodeDuplicated "node-duplicated" Critical Node
@@ -135,8 +133,6 @@ codes! {
         "The resource runs, but its agent reports reduced redundancy.";
     ProbeFailed "probe-failed" Warning Resource
         "A probe has found that the resource cannot run on a node that its constraints allow.";
-    ResourceUnsupported "resource-unsupported" Warning Resource
-        "The resource defines a remote or guest node, which the cluster ignores until every member is upgraded.";
     ResourceDuplicated "resource-duplicated" Warning Resource
         "Another resource manages the same address, mount point, DRBD resource, volume or server.";
     FenceDeviceFailed "fence-device-failed" Warning Resource
@@ -246,10 +242,9 @@ codes! {
 }
 
 /// Codes that already explain why a node is not a working member.
-pub(super) const MEMBERSHIP: [Code; 7] = [
+pub(super) const MEMBERSHIP: [Code; 6] = [
     Code::FencingFailed,
     Code::FencingUnconfirmed,
-    Code::ConfigurationForked,
     Code::NodeUnclean,
     Code::NodeOffline,
     Code::NodeJoining,

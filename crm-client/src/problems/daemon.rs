@@ -54,11 +54,6 @@ impl Daemon {
         self.state().is_some_and(manages_nothing)
     }
 
-    /// Whether the other members continue without this one, because its configuration has forked.
-    pub(super) fn is_excluded(&self) -> bool {
-        self.troubles().contains(&Trouble::ForkedHere)
-    }
-
     /// The problem of an offline node on which Corosync runs.
     pub(super) fn only_corosync(&self, node: &str) -> Option<Problem> {
         let state = self.state().filter(|state| runs_only_corosync(state, node))?;

@@ -35,10 +35,6 @@ impl Assessment {
 }
 
 pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mut Vec<Problem>) {
-    if daemon.is_some_and(Daemon::is_excluded) {
-        // Its status is from before it met the others.
-        return;
-    }
     let cluster = &*it.cluster;
     let listed = daemon.map(Daemon::node_names).unwrap_or_default();
     let is_explained = |all: &[Problem], name: &str| {

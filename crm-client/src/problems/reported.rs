@@ -10,7 +10,6 @@ const LOG: &str = "'crm corosync log' shows the daemon's log";
 const START_OTHERS: &str = "start the offline nodes: 'crm cluster start' on each of them. If they are all powered \
                             off, 'crm cluster continue' continues without them";
 const MAKE_ROOM: &str = "free space on that disk; check it with 'df /var/lib/crm' and 'df -i /var/lib/crm' on that node";
-const UPGRADE_ALL: &str = "upgrade all nodes to this release, which merges the two histories";
 const DEFINE_DEVICE: &str =
     "define a fencing device, then 'crm configure property stonith-enabled=true'";
 
@@ -48,11 +47,6 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         T::QuorumDevice { .. } => {
             (Code::QuorumDevice, "", "'crm corosync status qdevice' shows its state".into())
         }
-        T::ForkedHere => {
-            let help = format!("{UPGRADE_ALL}. The rest of this status is outdated: run 'crm status' on another node");
-            (Code::ConfigurationForked, local, help)
-        }
-        T::Forked { node } => (Code::ConfigurationForked, node, UPGRADE_ALL.into()),
         T::TooSlow => unresponsive(local),
         T::Hangs { node } => unresponsive(node),
         T::WaitingForDaemon { nodes } => unresponsive(first(nodes)),
@@ -143,11 +137,6 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         | T::SwitchedOn { node } => (Code::NodeUnclean, node, WATCH.into()),
         T::OwnWatchdog { .. } | T::NoWatchdog { .. } | T::IdleWatchdogs => {
             (Code::Watchdog, "", "'crm sbd status' shows the watchdog settings".into())
-        }
-        T::RemoteNode { resource } => {
-            let help = "upgrade the members ('crm status' shows their releases), or remove the connection, the \
-                        attribute remote-node or the bundle";
-            (Code::ResourceUnsupported, resource, help.into())
         }
         T::MixedQuorum { .. } => {
             let help = "make the section quorum of cluster.conf equal on all nodes, and run 'crm cluster restart' \

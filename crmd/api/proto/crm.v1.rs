@@ -19,7 +19,7 @@ pub struct CibQuery {
     /// Answer from this node's copy even without quorum (always done today; kept for readers).
     #[prost(bool, tag = "2")]
     pub local: bool,
-    /// Leave the operation history out of the whole CIB: it grows with nodes x resources. Older daemons ignore this.
+    /// Leave the operation history out of the whole CIB: it grows with nodes x resources.
     #[prost(bool, tag = "3")]
     pub without_history: bool,
 }
@@ -60,8 +60,7 @@ pub struct CommitRequest {
     /// There is a new version even if nothing is different.
     #[prost(bool, tag = "10")]
     pub always: bool,
-    /// crm_feature_set of the document from now on, beside a new configuration; empty: as it is. It stays as it is while a
-    /// member runs release 0.2 or older.
+    /// crm_feature_set of the document from now on, beside a new configuration; empty: as it is.
     #[prost(string, tag = "11")]
     pub feature_set: ::prost::alloc::string::String,
     /// The resources that must be up when `trial_s` ends. If there are any and they are, the cluster confirms the commit itself.
@@ -271,7 +270,7 @@ pub struct CleanupRequest {
     /// What is recorded of fencing instead, of the node or of all; what is under way stays.
     #[prost(bool, tag = "6")]
     pub fencing: bool,
-    /// Further resources, with no plan in between. Refused while a member runs release 0.2 or older.
+    /// Further resources, with no plan in between.
     #[prost(string, repeated, tag = "7")]
     pub others: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -280,7 +279,7 @@ pub struct CleanupReply {
     /// "resource on node" for every history that was dropped, "action of node" for every fencing.
     #[prost(string, repeated, tag = "1")]
     pub cleaned: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// False from release 0.2 and older, which ignore `others`.
+    /// Always true. Otherwise a client of release 0.5 repeats the request for each of `others`.
     #[prost(bool, tag = "2")]
     pub covers_others: bool,
 }
@@ -353,7 +352,7 @@ pub struct Member {
     /// In the membership but not yet taking part in decisions.
     #[prost(bool, tag = "4")]
     pub pending: bool,
-    /// The release of its daemon; empty if it is not in sync, or if the daemon that was asked is older than 0.2.
+    /// The release of its daemon; empty if it is not in sync.
     #[prost(string, tag = "130")]
     pub daemon_version: ::prost::alloc::string::String,
 }
@@ -390,7 +389,7 @@ pub struct StateReply {
     pub idle: bool,
     #[prost(message, optional, tag = "8")]
     pub version: ::core::option::Option<Version>,
-    /// The sentences of `problems`, for clients of releases 0.1 and 0.2. Daemons of those releases send only these.
+    /// The sentences of `problems`.
     #[prost(string, repeated, tag = "9")]
     pub troubles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(uint64, tag = "10")]
@@ -415,7 +414,7 @@ pub struct StateReply {
     /// The ring as the daemon that was asked sees it.
     #[prost(message, optional, tag = "31")]
     pub ring: ::core::option::Option<RingState>,
-    /// Without the daemon that was asked the others would lose their quorum. Older daemons do not say.
+    /// Without the daemon that was asked the others would lose their quorum.
     #[prost(bool, optional, tag = "32")]
     pub needed_for_quorum: ::core::option::Option<bool>,
     /// The silences of each node, as the daemon that was asked has observed them.
@@ -430,13 +429,13 @@ pub struct StateReply {
         ::prost::alloc::string::String,
         u32,
     >,
-    /// All members honor `orderly` and `reverts_since_ms` of a commit.
+    /// Always true. Otherwise a client of release 0.5 does not set `orderly` in a commit.
     #[prost(bool, tag = "82")]
     pub orderly_changes: bool,
     /// The offset with which the coordinator, or else this daemon, evaluates date rules, in seconds east of UTC.
     #[prost(int32, optional, tag = "83")]
     pub utc_offset_s: ::core::option::Option<i32>,
-    /// All members honor `renames` of a commit. Otherwise, with `orderly_changes`, they guess renames from equal parameters.
+    /// Always true. Otherwise a client of release 0.5 does not rely on `renames` in a commit.
     #[prost(bool, tag = "84")]
     pub stated_renames: bool,
 }
@@ -658,11 +657,11 @@ pub struct Event {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed: bool,
     /// By kind: the operation (start, monitor, ...), the fencing action whose result is reported (reboot, off, on), the
-    /// name of the attribute, or "joined" or "removed" for membership. Empty for other events, and from older daemons.
+    /// name of the attribute, or "joined" or "removed" for membership. Empty for other events.
     #[prost(string, tag = "80")]
     #[serde(skip_serializing_if = "String::is_empty")]
     pub action: ::prost::alloc::string::String,
-    /// The agent's exit code, for an operation. Absent from older daemons.
+    /// The agent's exit code, for an operation.
     #[prost(sint32, optional, tag = "81")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exit_code: ::core::option::Option<i32>,
@@ -670,11 +669,11 @@ pub struct Event {
     #[prost(uint32, optional, tag = "82")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub action_count: ::core::option::Option<u32>,
-    /// At the beginning of a transition: the nodes that it fences or unfences. Empty from older daemons.
+    /// At the beginning of a transition: the nodes that it fences or unfences.
     #[prost(string, repeated, tag = "83")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fenced: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Releases 0.1 and 0.2 record none of the following.
+    /// Events that releases 0.1 and 0.2 have stored have none of the following.
     /// Below 2^48, and the same on every node that has recorded this event.
     #[prost(uint64, tag = "100")]
     #[serde(skip_serializing_if = "crate::event::is_zero")]
@@ -747,7 +746,6 @@ pub struct EventQuery {
     /// Also the events that this node has fetched from other nodes; see `Event.recorder`.
     #[prost(bool, tag = "7")]
     pub merged: bool,
-    /// Releases up to 0.3 ignore the following.
     /// Only what the daemon has in memory.
     #[prost(bool, tag = "8")]
     pub recent_only: bool,
@@ -846,19 +844,6 @@ pub struct FileQuery {
     /// Only its digest.
     #[prost(bool, tag = "3")]
     pub digest_only: bool,
-    /// The following are for clients of releases up to 0.3; newer ones call QueryNodes.
-    /// Instead of a file: what the fence devices of each member report.
-    #[prost(bool, tag = "80")]
-    pub fence_devices: bool,
-    /// Instead of a file: the settings of these systemd units.
-    #[prost(string, repeated, tag = "81")]
-    pub units: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Instead of a file: what is installed for these agents.
-    #[prost(string, repeated, tag = "82")]
-    pub agents: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Instead of a file: a part of each member's history, described in JSON.
-    #[prost(string, tag = "83")]
-    pub history: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FileCopy {
@@ -1435,7 +1420,7 @@ pub mod cluster_client {
             req.extensions_mut().insert(GrpcMethod::new("crm.v1.Cluster", "RunCommand"));
             self.inner.unary(req, path, codec).await
         }
-        /// Asks members about their own machines. Since release 0.4.
+        /// Asks members about their own machines.
         pub async fn query_nodes(
             &mut self,
             request: impl tonic::IntoRequest<super::NodeQuery>,
@@ -1456,7 +1441,7 @@ pub mod cluster_client {
             req.extensions_mut().insert(GrpcMethod::new("crm.v1.Cluster", "QueryNodes"));
             self.inner.unary(req, path, codec).await
         }
-        /// What the members have found out about their machines, and the coordinator's ledger. Since release 0.4.
+        /// What the members have found out about their machines, and the coordinator's ledger.
         pub async fn observations(
             &mut self,
             request: impl tonic::IntoRequest<super::Empty>,
@@ -1481,7 +1466,7 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("crm.v1.Cluster", "Observations"));
             self.inner.unary(req, path, codec).await
         }
-        /// The incidents that this node has archived. Since release 0.4.
+        /// The incidents that this node has archived.
         pub async fn archived_incidents(
             &mut self,
             request: impl tonic::IntoRequest<super::ArchiveQuery>,
@@ -1700,12 +1685,12 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::CommandRequest>,
         ) -> std::result::Result<tonic::Response<super::FileReply>, tonic::Status>;
-        /// Asks members about their own machines. Since release 0.4.
+        /// Asks members about their own machines.
         async fn query_nodes(
             &self,
             request: tonic::Request<super::NodeQuery>,
         ) -> std::result::Result<tonic::Response<super::FileReply>, tonic::Status>;
-        /// What the members have found out about their machines, and the coordinator's ledger. Since release 0.4.
+        /// What the members have found out about their machines, and the coordinator's ledger.
         async fn observations(
             &self,
             request: tonic::Request<super::Empty>,
@@ -1713,7 +1698,7 @@ pub mod cluster_server {
             tonic::Response<super::ObservationReply>,
             tonic::Status,
         >;
-        /// The incidents that this node has archived. Since release 0.4.
+        /// The incidents that this node has archived.
         async fn archived_incidents(
             &self,
             request: tonic::Request<super::ArchiveQuery>,

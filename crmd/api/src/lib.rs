@@ -6,7 +6,6 @@ pub mod client;
 pub mod event;
 pub mod fence;
 pub mod history_query;
-pub mod legacy;
 pub mod observation;
 mod state;
 pub mod task;

@@ -1,7 +1,6 @@
 //! What a client asks the members about their own machines, with the call `QueryNodes`.
 //!
 //! A topic travels as JSON. The names of the variants and of their fields are part of the protocol.
-//! [`legacy::topic`](crate::legacy::topic) has the forms that releases up to 0.3 understand.
 
 use std::time::Duration;
 

@@ -1,7 +1,6 @@
 //! The problems that a daemon reports: their types, their sentences, and their form on the wire.
 //!
-//! A daemon sends each problem twice: as a [`TroubleReport`], and as a sentence for clients of releases 0.1 and 0.2.
-//! Those clients parse the sentences, so **a sentence must not be reworded**. All other code decides on [`Trouble`].
+//! A daemon sends each problem as a [`TroubleReport`]. Code decides on its [`Trouble`], and never on its sentence.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +10,7 @@ use crm_scalar::condition::Severity;
 use crate::proto::{TroubleField, TroubleReport};
 
 /// The values of a problem's fields, by name.
-pub(crate) type Fields = BTreeMap<String, TroubleField>;
+type Fields = BTreeMap<String, TroubleField>;
 
 /// A type that a field of a problem can have.
 trait Field: Sized {
@@ -85,7 +84,7 @@ macro_rules! troubles {
             }
 
             /// None if the kind is unknown, or a field is missing or invalid.
-            pub(crate) fn from_parts(kind: &str, fields: &Fields) -> Option<Trouble> {
+            fn from_parts(kind: &str, fields: &Fields) -> Option<Trouble> {
                 Some(match kind {
                     $(stringify!($kind) => Trouble::$kind $({
                         $($field: Field::decode(&fields.get(stringify!($field))?.values)?),*
@@ -104,11 +103,6 @@ troubles! {
     QuorumDevice { state: String } = "quorum device {state}";
     /// The other members have continued without this daemon.
     TooSlow = "this daemon was too slow to synchronize with the cluster: it is excluded for now";
-    /// This node has commits that the others do not have, and a member's release cannot merge them.
-    ForkedHere = "this node's configuration has a history that the cluster does not share: the node is excluded \
-                  while a member runs release 0.4 or older";
-    /// Another node has such commits.
-    Forked { node: String } = "{node} is excluded from the cluster: its configuration has forked";
     /// A member's daemon does not respond.
     Hangs { node: String } = "{node} is excluded from the cluster: its daemon hangs. Restart it there";
     /// Members do not respond, and are about to be excluded.
@@ -236,9 +230,6 @@ troubles! {
     Condition {
         resource: String, node: String, severity: Severity, code: String, progress: Option<u8>, text: String, advice: String
     } = "the monitor of {resource} on {node} reports: {text}";
-    /// A member's release predates remote nodes.
-    RemoteNode { resource: String } =
-        "{resource} makes a remote or guest node, which this cluster cannot run: that node is ignored";
 }
 
 /// The commands, in quotes, that confirm that these nodes are off.
@@ -248,7 +239,7 @@ pub fn clearstate(nodes: &[String]) -> String {
 }
 
 /// Splits a sentence into the text before its first placeholder, and each placeholder with the text after it.
-pub(crate) fn placeholders(sentence: &str) -> (&str, impl Iterator<Item = (&str, &str)>) {
+fn placeholders(sentence: &str) -> (&str, impl Iterator<Item = (&str, &str)>) {
     let mut pieces = sentence.split('{');
     (pieces.next().unwrap_or_default(), pieces.filter_map(|piece| piece.split_once('}')))
 }

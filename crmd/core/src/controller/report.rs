@@ -1,6 +1,5 @@
 //! The state that the controller reports to clients, collected from all components.
 
-use crm_api::legacy;
 use crm_api::proto::{self, Member, QuorumDevice, StateReply, TroubleReport};
 use crm_api::trouble::Trouble;
 use crm_core::devices::Devices;
@@ -100,10 +99,10 @@ impl Controller {
         state.dc_controller = answer.controller.clone();
         state.fencing = with_node_names(&self.context, &answer.fencing);
         // A report is passed on as it is, so that one of an unknown kind reaches a newer client.
-        for (at, text) in answer.troubles.iter().enumerate() {
-            let typed =
-                answer.problems.get(at).and_then(|data| TroubleReport::decode(&data[..]).ok());
-            state.add_trouble(typed.unwrap_or_else(|| legacy::trouble(text, &state.dc)));
+        for data in &answer.problems {
+            if let Ok(report) = TroubleReport::decode(&data[..]) {
+                state.add_trouble(report);
+            }
         }
         state
     }

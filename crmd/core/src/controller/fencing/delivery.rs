@@ -274,7 +274,7 @@ fn outcome_of(job: u64, device: String, verdict: FenceVerdict) -> FenceOutcome {
         }
         FenceVerdict::Unusable(message) => FenceOutcome { message, unusable: true, ..base },
         FenceVerdict::Canceled => {
-            let message = crm_api::legacy::FENCING_CANCELED.into();
+            let message = "canceled during its delay".into();
             FenceOutcome { message, canceled: true, ..base }
         }
     }

@@ -488,7 +488,7 @@ impl Job {
         message
     }
 
-    /// Why the round has failed. `legacy::fence_refusal` derives the cause for clients from how these messages begin.
+    /// Why the round has failed. `fence_refusal` of the API derives the cause for clients from how these messages begin.
     fn failure_message(&self) -> String {
         let target = &self.target;
         let errors = self.round.errors.join("; ");

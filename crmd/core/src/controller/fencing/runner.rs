@@ -35,7 +35,6 @@
 //! Not every return supersedes the order: B may turn out to have rejoined with a boot that the device still ends. See
 //! [`orders`](super::orders) for the cases.
 
-use crm_api::legacy;
 use crm_messaging::group::NodeId;
 use crm_messaging::invariant;
 use crm_messaging::proto::peer::envelope::Body;
@@ -74,13 +73,6 @@ fn success_record(cx: &Context, job: &Job, orders: &Orders, order: &Order) -> Fe
 
     record.order = order.id.clone();
     record
-}
-
-/// Whether the executor has canceled the order, because the target has returned, the device has changed, or quorum was
-/// lost.
-fn is_canceled(outcome: &FenceOutcome) -> bool {
-    // Compatibility: an older executor reports a cancellation only by its message.
-    outcome.canceled || outcome.message == legacy::FENCING_CANCELED
 }
 
 /// Whether a job whose order was canceled starts over. Otherwise the cancellation counts as a failure of its step.
@@ -232,7 +224,7 @@ impl Runner<'_> {
             return;
         }
 
-        if is_canceled(outcome) && restarts_after_cancellation(self.cx, job, self.orders) {
+        if outcome.canceled && restarts_after_cancellation(self.cx, job, self.orders) {
             // Unless the target has been back, this is still the same fence race, so the delay does not start again.
             // `order.begins` is when the canceled order's delay ends and its device may act. The next order waits no
             // longer than that.

@@ -8,7 +8,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_api::legacy::topic::Call;
 use crm_api::proto::{self, FileCopy, NodeReload};
 use crm_api::topic::Topic;
 use crm_messaging::group::NodeId;
@@ -43,7 +42,7 @@ pub struct Query {
     /// Empty for all nodes.
     nodes: Vec<String>,
     topic: Option<Topic>,
-    /// Beside a topic, its form for older members.
+    /// What is wanted, if there is no topic.
     what: Option<inquiry::What>,
     author: String,
 }
@@ -54,92 +53,23 @@ fn invalid(why: String) -> Box<Reply> {
 
 pub fn ask(topic: Topic, nodes: Vec<String>, author: String) -> Result<Query, Box<Reply>> {
     topic.validate(nodes.len()).map_err(invalid)?;
-    let what = Call::new(&topic, &[]).map(|call| split(call).0);
-    Ok(Query { nodes, topic: Some(topic), what, author })
+    Ok(Query { nodes, topic: Some(topic), what: None, author })
 }
 
-/// An older client's call may stand for a topic.
-fn prepare(call: Call, author: String) -> Result<Query, Box<Reply>> {
-    let (topic, (what, nodes)) = (call.topic(), split(call));
-    match (topic, &what) {
-        (Some(topic), _) => return ask(topic, nodes, author),
-        (None, inquiry::What::File(file)) if !file.path.is_empty() => {
-            let check = if file.digest_only { files::may_be_compared } else { files::may_be_shown };
-            check(&file.path).map_err(invalid)?
-        }
-        (None, inquiry::What::Given(file)) => files::may_be_given(&file.path).map_err(invalid)?,
-        (None, _) => {}
-    }
-    Ok(Query { nodes, topic: None, what: Some(what), author })
-}
-
-/// The message for a call, and the nodes that it addresses.
-fn split(call: Call) -> (inquiry::What, Vec<String>) {
-    match call {
-        Call::Read(proto::FileQuery {
-            path,
-            nodes,
-            digest_only,
-            fence_devices,
-            units,
-            agents,
-            history,
-        }) => (
-            inquiry::What::File(FileWanted {
-                path,
-                digest_only,
-                fence_devices,
-                units,
-                agents,
-                history,
-            }),
-            nodes,
-        ),
-        Call::Write(proto::FileGift { path, content, mode, nodes }) => {
-            (inquiry::What::Given(FileGiven { path, content, mode }), nodes)
-        }
-        Call::Run(proto::CommandRequest { command, nodes, timeout_ms }) => {
-            (inquiry::What::Command(CommandWanted { command, timeout_ms }), nodes)
-        }
-    }
-}
-
-/// The topic of a query from a member of any release. None if it has none that this release knows.
+/// None if a query has no topic, or one that only a newer release knows.
 pub fn topic_of(inquiry: &Inquiry) -> Option<Topic> {
-    if !inquiry.topic.is_empty() {
-        return Topic::decode(&inquiry.topic).ok();
-    }
-    let nodes = Vec::new();
-    let call = match inquiry.what.clone()? {
-        inquiry::What::File(FileWanted {
-            path,
-            digest_only,
-            fence_devices,
-            units,
-            agents,
-            history,
-        }) => Call::Read(proto::FileQuery {
-            path,
-            nodes,
-            digest_only,
-            fence_devices,
-            units,
-            agents,
-            history,
-        }),
-        inquiry::What::Given(FileGiven { path, content, mode }) => {
-            Call::Write(proto::FileGift { path, content, mode, nodes })
-        }
-        inquiry::What::Command(CommandWanted { command, timeout_ms }) => {
-            Call::Run(proto::CommandRequest { command, nodes, timeout_ms })
-        }
-        inquiry::What::Reload(_) => return None,
-    };
-    call.topic()
+    Topic::decode(&inquiry.topic).ok()
 }
 
 pub fn read_file(query: proto::FileQuery) -> Result<Query, Box<Reply>> {
-    prepare(Call::Read(query), String::new())
+    let proto::FileQuery { path, nodes, digest_only } = query;
+    if !path.is_empty() {
+        let check = if digest_only { files::may_be_compared } else { files::may_be_shown };
+        check(&path).map_err(invalid)?;
+    }
+
+    let what = Some(inquiry::What::File(FileWanted { path, digest_only }));
+    Ok(Query { nodes, topic: None, what, author: String::new() })
 }
 
 /// Without named nodes, the file is written on all others.
@@ -148,16 +78,25 @@ pub fn write_file(
     file: proto::FileGift,
     author: String,
 ) -> Result<Query, Box<Reply>> {
-    let mut query = prepare(Call::Write(file), author)?;
-    if query.nodes.is_empty() {
+    let proto::FileGift { path, content, mode, mut nodes } = file;
+    files::may_be_given(&path).map_err(invalid)?;
+
+    if nodes.is_empty() {
         let others = cx.nodes().iter().filter(|(node, _)| **node != cx.local());
-        query.nodes = others.map(|(_, name)| name.clone()).collect();
+        nodes = others.map(|(_, name)| name.clone()).collect();
     }
-    if query.nodes.is_empty() { Err(Box::new(Reply::Files(Vec::new()))) } else { Ok(query) }
+    if nodes.is_empty() {
+        return Err(Box::new(Reply::Files(Vec::new())));
+    }
+
+    let what = Some(inquiry::What::Given(FileGiven { path, content, mode }));
+    Ok(Query { nodes, topic: None, what, author })
 }
 
 pub fn run_command(request: proto::CommandRequest, author: String) -> Result<Query, Box<Reply>> {
-    prepare(Call::Run(request), author)
+    let proto::CommandRequest { command, nodes, timeout_ms } = request;
+    let what = Some(inquiry::What::Command(CommandWanted { command, timeout_ms }));
+    Ok(Query { nodes, topic: None, what, author })
 }
 
 pub fn reload(request: proto::ReloadRequest) -> Result<Query, Box<Reply>> {
@@ -235,7 +174,6 @@ impl NodeQueries {
             request,
             Open { client, is_reload, is_history, missing, replies: BTreeMap::new(), deadline },
         );
-        let what = what.filter(|_| topic.is_none());
         let topic = topic.as_ref().map(Topic::encode).unwrap_or_default();
         out.send(Body::Inquiry(Inquiry { request, nodes, what, author, topic }));
         self.finish(cx, out);

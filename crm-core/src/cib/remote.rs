@@ -176,35 +176,10 @@ fn imply(resource: &mut Element, set: &str, name: &str, value: &str) {
     resource.push(Element::new(set).with("id", id).with_child(pair));
 }
 
-fn remove_from(parent: &mut Element, resources: &Element) {
-    parent.retain(|child| !is_remote(child, resources));
-    for child in parent.children_mut() {
-        if is_parent(child) {
-            remove_from(child, resources);
-        } else if is_guest(child) {
-            let sets = child.children_mut().filter(|set| set.name() == "meta_attributes");
-            sets.for_each(|set| set.retain(|pair| !makes_guest(pair)));
-        }
-    }
-}
-
-/// Takes remote and guest nodes out of a `configuration` element, with their connections.
-pub(crate) fn remove_nodes(configuration: &mut Element) {
-    if !remote_resources(configuration).is_empty()
-        && let Some(resources) = configuration.child_mut("resources")
-    {
-        remove_from(resources, &resources.clone());
-    }
-    if let Some(nodes) = configuration.child_mut("nodes") {
-        nodes.retain(|node| node.attr("type") != Some("remote"));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cib::parse;
-    use crate::model::status::planning::remove_remote_nodes;
     use crate::model::status::remote_state::is_node;
 
     /// A document with this in the place of each `@`.
@@ -221,8 +196,8 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_a_remote_node_is_found_and_removed() {
-        let mut cib = document([
+    fn every_way_to_a_remote_node_is_found() {
+        let cib = document([
             "<node id='r1' type='remote'/>",
             "<primitive id='r1' class='ocf' provider='pacemaker' type='remote'/>\
              <primitive id='r2' template='t'/><bundle id='b'><primitive id='inside'/></bundle>",
@@ -236,7 +211,5 @@ mod tests {
         let (remote, bundle) = (Kind::Remote, Kind::Bundle);
         assert_eq!(all, [("r1", remote), ("r2", remote), ("b-0", bundle), ("guest", Kind::Guest)]);
         assert!(is_node(&cib, "b-0") && !is_node(&cib, "b-1") && !is_node(&cib, "1"));
-        remove_remote_nodes(&mut cib);
-        assert_eq!(cib, document([""; 5]));
     }
 }

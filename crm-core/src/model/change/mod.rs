@@ -19,7 +19,6 @@
 mod definition;
 pub(crate) mod identity;
 mod order;
-pub mod release_04;
 pub(crate) mod removal;
 pub(crate) mod rename;
 pub(crate) mod resemblance;
@@ -43,7 +42,6 @@ pub use tree::{Resources, primitives, resources};
 use self::removal::Removal;
 use super::properties::Properties;
 use super::status::StatusMut;
-use super::status::changes::AgentSees;
 use crate::cib::Element;
 
 /// Updates the status of a document whose configuration has replaced `old`. Returns those of the `stated` renames that
@@ -59,7 +57,7 @@ pub fn carry_out(status: &mut StatusMut<'_>, old: &Element, stated: &Renames) ->
 
     let in_place = renames_in_place(status.document(), old, &new, &renames);
     for (id, heir) in in_place.iter() {
-        status.rename_resource(id, heir, AgentSees::NewId);
+        status.rename_resource(id, heir);
     }
 
     // With those renames applied to the old configuration, their resources do not appear as removed.

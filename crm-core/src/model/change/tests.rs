@@ -262,27 +262,3 @@ fn the_order_follows_sets_tags_and_stop_actions() {
         ["#0>b", "#2>c", "a>#0", "b>#2"]
     );
 }
-
-#[test]
-fn release_0_4_guesses_a_rename_and_lets_every_changed_resource_wait() {
-    let old = [
-        ocf("w1", "site:Worker", "queue=mail"),
-        units("store"),
-        ocf("vip", "IPaddr2", "ip=192.0.2.1"),
-    ];
-    let new = [ocf("w2", "site:Worker", "queue=mail"), ocf("vip", "IPaddr2", "ip=192.0.2.2")];
-    let old = configuration(&old.concat(), "");
-    let new = configuration(&new.concat(), "");
-    let status = "<status><node_state id='1' uname='n1' in_ccm='true' crmd='online' join='member'><lrm><lrm_resources>\
-        <lrm_resource id='store'><lrm_rsc_op id='store_last_0' operation='start' call-id='1' rc-code='0' op-status='0' \
-        interval='0'/></lrm_resource></lrm_resources></lrm></node_state></status>";
-    let mut cib = Element::new("cib").with_child(new).with_child(parse(status).unwrap());
-
-    let renames = release_04::carry_out(&mut StatusMut::new(&mut cib), &old);
-
-    assert_eq!(renames, Renames::one("w1", "w2"));
-    let written =
-        |tag| Vec::from_iter(cib.descendants().filter(|part| part.name() == tag).cloned());
-    assert_eq!(written("renamed"), [parse("<renamed old='w1' new='w2'/>").unwrap()]);
-    assert_eq!(written("successor"), [parse("<successor resource='vip'/>").unwrap()]);
-}

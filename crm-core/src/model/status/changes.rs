@@ -36,15 +36,6 @@ const REPLACED: &str = "replaced";
 /// How many renames of earlier commits are remembered.
 const MAX_RENAMES: usize = 64;
 
-/// The ID with which the agent of a running instance is called after a rename.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AgentSees {
-    /// The new one, because it ignores the ID.
-    NewId,
-    /// The one with which it was started, until it stops. Only a cluster with a member of release 0.4 renames in this way.
-    OldId,
-}
-
 /// A resource that has been renamed in place.
 #[derive(Clone, Copy, Debug)]
 pub struct Renamed<'a> {
@@ -52,8 +43,6 @@ pub struct Renamed<'a> {
     pub old: &'a str,
     /// The ID that it has got.
     pub new: &'a str,
-    /// How its agent is called.
-    pub agent_sees: AgentSees,
 }
 
 /// Why a successor must not start yet.
@@ -81,11 +70,8 @@ pub fn removals(cib: &Element) -> impl Iterator<Item = Recorded<'_>> {
 
 /// The resources that were last renamed in place, oldest first.
 pub fn renames(cib: &Element) -> impl Iterator<Item = Renamed<'_>> {
-    entries(cib, SECTION).filter_map(|entry| {
-        let is_stated = entry.attr("stated").is_some();
-        let agent_sees = if is_stated { AgentSees::NewId } else { AgentSees::OldId };
-        Some(Renamed { old: entry.attr("old")?, new: entry.attr("new")?, agent_sees })
-    })
+    entries(cib, SECTION)
+        .filter_map(|entry| Some(Renamed { old: entry.attr("old")?, new: entry.attr("new")? }))
 }
 
 /// Whether a document has this section.
@@ -360,7 +346,7 @@ impl StatusMut<'_> {
 
     /// Gives the history, the fail counts and the promotion scores of a primitive to another ID. Its recurring operations
     /// have to be ordered again.
-    pub(crate) fn rename_resource(&mut self, old: &str, new: &str, agent_sees: AgentSees) {
+    pub(crate) fn rename_resource(&mut self, old: &str, new: &str) {
         let before = self.cib.clone();
         for (node, state) in node_states(&before).filter_map(|it| Some((it.id()?, it))) {
             self.forget_counts(node, new, None);
@@ -379,10 +365,8 @@ impl StatusMut<'_> {
             }
         }
 
-        let mut entry = Element::new(RENAMED).with("old", old).with("new", new);
-        if agent_sees == AgentSees::NewId {
-            entry.set_attr("stated", "true");
-        }
+        // Without `stated`, release 0.5 would keep calling the agent with the old ID.
+        let entry = Element::new(RENAMED).with("old", old).with("new", new).with("stated", "true");
         self.section().child_or_insert(SECTION).push(entry);
     }
 }

@@ -4,9 +4,8 @@
 use super::history::{self, LIST, Operation, ResourceHistory};
 use super::nodes::{Join, NodeState, node_state, node_states};
 use super::remote_state::RemoteState;
-use super::{SECTION, StatusMut, are_restarts_abandoned};
-use crate::cib::remote::{self, is_connection_agent};
-use crate::cib::{Element, restart};
+use super::{StatusMut, are_restarts_abandoned};
+use crate::cib::{Element, remote, restart};
 
 /// The attribute of a remote node's state that makes the scheduler take its history for current although the node is
 /// offline, and leave those resources alone.
@@ -61,25 +60,6 @@ pub fn remove_abandoned_restarts(input: &mut Element) {
     if are_restarts_abandoned(input) {
         restart::finish_all(input);
     }
-}
-
-/// Takes remote and guest nodes out of a document, with their connections and the histories of these. The virtual
-/// machine of a guest node stays, as an ordinary resource.
-pub fn remove_remote_nodes(input: &mut Element) {
-    if let Some(configuration) = input.child_mut("configuration") {
-        remote::remove_nodes(configuration);
-    }
-    if let Some(status) = input.child_mut(SECTION) {
-        status.retain(|state| NodeState(state).remote().is_none());
-    }
-    let is_connection = |history: ResourceHistory<'_>| {
-        let agent = history.agent();
-        is_connection_agent(agent.class, agent.provider, agent.kind)
-    };
-    StatusMut::new(input).change_nodes(
-        |state| state.resources().any(is_connection),
-        |mut state| state.retain_resources(|history| !is_connection(history)),
-    );
 }
 
 /// The remote nodes that are known to be unreachable. The members probe them, and no plan starts their connections

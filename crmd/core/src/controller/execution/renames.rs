@@ -1,20 +1,14 @@
 //! Takes over the running instances of a renamed resource.
 //!
 //! A rename leaves a resource running, so its [`Service`] (the agent and parameters that it runs with) moves to the new
-//! name. Since release 0.5, a resource is renamed in this way only if its agent ignores the resource ID, and nothing
-//! more is needed. Any other resource is stopped, and started under its new name.
+//! name. A resource is renamed in this way only if its agent ignores the resource ID. Any other resource is stopped, and
+//! started under its new name.
 //!
-//! # Compatibility with release 0.4
-//!
-//! Release 0.4 also renames running instances whose agents depend on the ID ([`AgentSees::OldId`]), and so does a newer
-//! cluster while it has a member of that release. If `a` is renamed to `b` in this way:
-//!
-//! - The agent is still called with `a` until the instance stops. That ID is stored in the `Service` as [`STARTED_AS`],
-//!   and thus outlives the daemon.
-//! - If a new resource `a` has the same agent, its operations would act on the instance of `b`. They are marked with
-//!   [`ID_USED_BY`], and the executor does not call the agent for them.
+//! A stored `Service` may have [`STARTED_AS`], if its instance has been running since release 0.4 renamed it from `a` to
+//! `b`. Its agent is then called with `a` until the instance stops. The operations of a new resource `a` with the same
+//! agent would act on that instance, so they are marked with [`ID_USED_BY`], and the executor does not run them.
 
-use crm_core::model::status::changes::{self, AgentSees, Renamed};
+use crm_core::model::status::changes::{self, Renamed};
 use crm_core::model::status::history;
 use crm_lrm::operation::{ID_USED_BY, STARTED_AS};
 use crm_messaging::proto::peer::Order;
@@ -24,14 +18,14 @@ use super::{Context, Execution, Outbox, Service};
 impl Execution {
     /// Applies all renames that the status lists, not only the latest: a daemon that was offline has missed commits.
     pub fn follow_renames(&mut self, cx: &Context, out: &mut Outbox) {
-        for Renamed { old, new, agent_sees } in changes::renames(cx.document()) {
+        for Renamed { old, new } in changes::renames(cx.document()) {
             for old_name in self.running_with_prefix(old) {
                 let Some(new_name) = changes::renamed(&old_name, (old, new)) else { continue };
 
                 // A rename moves the operation history to the new name. If the old name has a history nevertheless,
                 // the scheduler knows this instance by that name, and will order its stop under that name.
                 if history::resource(cx.document(), cx.local(), &old_name).is_none() {
-                    self.take_over(&old_name, &new_name, agent_sees, out);
+                    self.take_over(&old_name, &new_name, out);
                 }
             }
         }
@@ -45,12 +39,8 @@ impl Execution {
     }
 
     /// Moves a running instance from its old name to its new name.
-    fn take_over(&mut self, old: &str, new: &str, agent_sees: AgentSees, out: &mut Outbox) {
+    fn take_over(&mut self, old: &str, new: &str, out: &mut Outbox) {
         let Some(mut service) = self.running.get(old).cloned() else { return };
-        // Compatibility with release 0.4: the agent keeps the ID of its start, also through several renames.
-        if agent_sees == AgentSees::OldId {
-            service.meta.entry(STARTED_AS.into()).or_insert_with(|| old.into());
-        }
         // The instance has been renamed back to the ID with which it was started.
         if service.meta.get(STARTED_AS).is_some_and(|id| id == new) {
             service.meta.remove(STARTED_AS);

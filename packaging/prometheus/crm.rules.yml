@@ -50,7 +50,7 @@ groups:
           description: "Run 'crm cluster health' for the next step."
 
       - alert: CrmSplitBrainRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|agent-conflict|vrrp-two-masters|ticket-expired|primary-conflict|node-duplicated"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|agent-conflict|vrrp-two-masters|ticket-expired|primary-conflict|node-refused|node-duplicated"})
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"
           description: "Data may diverge. Run 'crm cluster health'."

@@ -87,6 +87,8 @@ codes! {
         "Recovery waits until an administrator confirms that the node is powered off.";
     PrimaryConflict "primary-conflict" Critical Resource
         "The clone was promoted on both sides of a partition, so the other side's copy is not promoted.";
+    NodeRefused "node-refused" Critical Node
+        "The node runs a release before 0.5, so newer nodes do not form a cluster with it.";
     NodeDuplicated "node-duplicated" Critical Node
         "Two machines use the node's ID, as after a virtual machine was cloned.";
     ResourcesNotManaged "resources-not-managed" Critical Cluster

@@ -47,6 +47,13 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         T::QuorumDevice { .. } => {
             (Code::QuorumDevice, "", "'crm corosync status qdevice' shows its state".into())
         }
+        T::Refused { node, .. } => {
+            let help = format!(
+                "if {node} runs no services, run 'crm cluster stop' there, and upgrade it. Otherwise install 0.5 on the \
+                 nodes that run a later release, and then on {node}"
+            );
+            (Code::NodeRefused, node, help)
+        }
         T::TooSlow => unresponsive(local),
         T::Hangs { node } => unresponsive(node),
         T::WaitingForDaemon { nodes } => unresponsive(first(nodes)),

@@ -103,6 +103,10 @@ troubles! {
     QuorumDevice { state: String } = "quorum device {state}";
     /// The other members have continued without this daemon.
     TooSlow = "this daemon was too slow to synchronize with the cluster: it is excluded for now";
+    /// A member runs a release before 0.5.
+    Refused { node: String, version: String } =
+        "{node} runs crm {version}, which cannot form a cluster with releases after 0.5: upgrade all nodes through 0.5, \
+         or with the whole cluster stopped";
     /// A member's daemon does not respond.
     Hangs { node: String } = "{node} is excluded from the cluster: its daemon hangs. Restart it there";
     /// Members do not respond, and are about to be excluded.

@@ -87,13 +87,7 @@ impl Membership {
 /// A problem for each member that this one refuses.
 pub fn refusals(cx: &Context) -> Vec<Trouble> {
     let peers = cx.membership.peers();
-    let refusal = |node| {
-        Trouble::Other(format!(
-            "{} runs crm {}, which cannot form a cluster with releases after 0.5: upgrade all nodes through 0.5, \
-             or with the whole cluster stopped",
-            cx.name_of(node),
-            peers.version_of(node)
-        ))
-    };
+    let refusal =
+        |node| Trouble::Refused { node: cx.name_of(node), version: peers.version_of(node).into() };
     peers.too_old().map(refusal).collect()
 }

@@ -92,7 +92,7 @@ class Monitors:
         subprocess.run([self.crm, "agent", "crm", "mysql", "start"], env=single, check=True)
         self.measure("mysql", "mysql", single, 0)
         clone = {"CRM_meta_promotable": "true", "CRM_meta_master_max": 1, "CRM_meta_promoted_max": 1,
-                 "CRM_meta_notify": "true", "replication_user": "root"}
+                 "CRM_meta_notify": "true", "replication_user": "root", "semi_sync": "false"}
         (work / "promotion-scores").write_text("mysql 200\n")
         self.measure("mysql, promoted", "mysql", self.environment("mysql", **parameters, **clone), 8)
         subprocess.run([self.crm, "agent", "crm", "mysql", "stop"], env=single, check=True)

@@ -3,10 +3,10 @@
 use std::collections::{HashMap, HashSet};
 
 use crm_api::event::Code;
-use crm_core::agents::Facts;
 use crm_core::cib::{Element, remote};
-use crm_core::model::status::history::base;
-use crm_core::model::status::{self, Standing};
+use crm_core::model::status::history::{ResourceHistory, base};
+use crm_core::model::status::{self, NodeState, Standing};
+use crm_core::scalar::{self, Implementation, semi_sync};
 use crm_lrm::operation::signals_failures;
 use serde::{Deserialize, Serialize};
 
@@ -89,11 +89,22 @@ fn meta<'a>(resource: &'a Element, name: &str) -> Option<&'a str> {
 }
 
 /// `agent` is the primitive itself, or its template.
-fn is_semi_synchronous(primitive: &Element, agent: &Element) -> bool {
+fn is_semi_synchronous(cib: &Element, primitive: &Element, agent: &Element) -> bool {
+    let is_substituted = |history: ResourceHistory<'_>| {
+        Some(base(history.id())) == primitive.id()
+            && history.implementation() == Some(Implementation::BuiltIn)
+    };
+    let is_built_in = || {
+        agent.attr("provider") == Some("crm")
+            || status::node_states(cib).flat_map(NodeState::resources).any(is_substituted)
+    };
+
     let mut sources = [primitive, agent].into_iter();
-    let value = sources.find_map(|source| setting(source, "instance_attributes", "semi_sync"));
-    Facts::of_element(agent).reports_copies
-        && value.and_then(crm_core::scalar::parse_bool) == Some(true)
+    let value =
+        sources.find_map(|source| setting(source, "instance_attributes", semi_sync::PARAMETER));
+    let is_on = scalar::parse_bool(value.unwrap_or(semi_sync::DEFAULT)) == Some(true);
+
+    agent.attr("type") == Some("mysql") && is_on && is_built_in()
 }
 
 fn is_stopped(resource: &Element) -> bool {
@@ -110,7 +121,7 @@ fn shape(top: &Element) -> (bool, Option<usize>) {
             .find_map(|it| number(it.attr("promoted-max").or(it.attr("masters"))))
             .filter(|max| *max > 0),
         kind => {
-            let flag = meta(top, "promotable").and_then(crm_core::scalar::parse_bool);
+            let flag = meta(top, "promotable").and_then(scalar::parse_bool);
             let max = number(meta(top, "promoted-max").or(meta(top, "master-max")));
             (kind == "master" || flag == Some(true)).then_some(max.unwrap_or(1))
         }
@@ -371,7 +382,8 @@ impl Catalog {
                     let signals_failures = agent.attr("class").is_some_and(signals_failures);
                     let part = self
                         .add_part(id, Part { service, is_needed, is_disabled, signals_failures });
-                    self.semi_synchronous.extend(is_semi_synchronous(inner, agent).then_some(part));
+                    self.semi_synchronous
+                        .extend(is_semi_synchronous(cib, inner, agent).then_some(part));
                     self.guests.extend(meta(inner, "remote-node").map(|it| (id.into(), it.into())));
                 }
             }

@@ -24,6 +24,10 @@ pub const UNFIT_AS_PRIMARY: &str = "unfit-as-primary";
 pub const TABLE_REFUSED: &str = "table-refused";
 /// The code for a server that can lose acknowledged commits in a power loss, because it does not flush each of them.
 pub const LOG_NOT_FLUSHED: &str = "log-not-flushed";
+/// The code for a setting of DRBD with which a failover can lose acknowledged writes.
+pub const UNSAFE_SETTING: &str = "unsafe-setting";
+/// The code for a primary that replicates asynchronously, although `semi_sync` has its default.
+pub const SEMI_SYNC_OFF: &str = "semi-sync-off";
 /// The code for a director that has no usable real server for a service.
 pub const NO_REAL_SERVER: &str = "no-real-server";
 /// The code for a director with NAT whose kernel forwards no packets.

@@ -12,6 +12,7 @@ mod duration;
 pub mod gtid;
 mod implementation;
 pub mod secret;
+pub mod semi_sync;
 
 use std::cmp::Ordering;
 

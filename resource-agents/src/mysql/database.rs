@@ -146,10 +146,10 @@ impl<'a> Database<'a> {
         self.variables.get(scheduler::VARIABLE).map_or("DISABLED", String::as_str)
     }
 
-    /// Whether semi-synchronous acknowledgements were switched off at the time of [`Self::open`].
+    /// Whether semi-synchronous acknowledgements were switched off at the time of [`Self::open`], or had no plug-in.
     pub fn withheld_acknowledgements(&self) -> bool {
         let names = ["rpl_semi_sync_slave_enabled", "rpl_semi_sync_replica_enabled"];
-        names.iter().any(|name| self.variables.get(*name).is_some_and(|value| value == "OFF"))
+        !names.iter().any(|name| self.variables.get(*name).is_some_and(|value| value == "ON"))
     }
 
     /// Whether the server refuses to let the account set `read_only`, as a promotion must. The value does not change.

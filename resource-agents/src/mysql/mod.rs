@@ -242,14 +242,19 @@ pub const AGENT: Agent = Agent {
             "Fail outdated replicas",
             "The monitor fails if a replica exceeds max_slave_lag, has diverged, or its replication has stopped.",
         ),
-        switch(
-            "semi_sync",
-            "Semi-synchronous replication",
-            "The primary acknowledges a commit only after a replica has received it. While no replica responds, the \
-             agent suspends this, and no replica can be promoted. Exception: MariaDB acknowledges a waiting commit \
-             that is canceled with KILL QUERY, so a failover can lose it. Applications must close the connection \
-             instead, or treat a canceled commit as unknown.",
-        ),
+        Parameter {
+            kind: Kind::Boolean,
+            ..with_default(
+                crm_scalar::semi_sync::PARAMETER,
+                crm_scalar::semi_sync::DEFAULT,
+                "Semi-synchronous replication",
+                "The primary acknowledges a commit only after a replica has received it. While no replica responds, the \
+                 agent suspends this, and no replica can be promoted. Exception: MariaDB acknowledges a waiting commit \
+                 that is canceled with KILL QUERY, so a failover can lose it. Applications must close the connection \
+                 instead, or treat a canceled commit as unknown. A server that cannot do this replicates asynchronously \
+                 with a warning, or fails if the parameter is set to true.",
+            )
+        },
         Parameter {
             kind: Kind::Time,
             ..with_default(
@@ -417,7 +422,7 @@ fn start_replicated(context: &Context, server: &Server<'_>) -> Result<(), Failur
 
 /// Whether a running server has every transaction that this one acknowledged as a semi-synchronous primary.
 fn has_running_successor(context: &Context) -> bool {
-    if !context.is_true("semi_sync") {
+    if semi_sync::Demand::of(context) == semi_sync::Demand::Off {
         return false;
     }
     let Ok(Some(primary)) = record::read(context) else { return false };

@@ -388,8 +388,10 @@ impl Monitor<'_> {
         }
         let are_commits_blocked =
             commit_problem.as_ref().is_some_and(|problem| problem.severity == Severity::Critical);
-        if let Some(condition) = commit_problem {
-            self.degrade(condition);
+        match commit_problem {
+            Some(condition) if condition.severity == Severity::Notice => self.inform(condition),
+            Some(condition) => self.degrade(condition),
+            None => {}
         }
         if !are_commits_blocked {
             self.inform_of_log(unlogged::filter(replication.client(), self.server));

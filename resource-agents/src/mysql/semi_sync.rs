@@ -8,9 +8,11 @@
 
 use std::time::{Duration, Instant};
 
+use crm_scalar::semi_sync::PARAMETER;
+
 use super::client::{Client, Error, Row};
-use super::{pause, read_only};
-use crate::declare::{Code, Failure};
+use super::{pause, read_only, sessions, warn_on_failure};
+use crate::declare::{Code, Context, Failure};
 
 /// The primary's *side* and the replica's side each have a plug-in and variables, with two generations of names.
 const NAMES: [[&str; 2]; 2] = [
@@ -22,6 +24,32 @@ const NAMES: [[&str; 2]; 2] = [
 
 /// The longest timeout, in milliseconds: 49 days.
 const UNLIMITED: u32 = u32::MAX;
+
+/// What the parameter `semi_sync` asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Demand {
+    /// Asynchronous replication.
+    Off,
+    /// It is on by default. That must neither fail a server, nor prevent the failover of a pair that runs without it.
+    Default,
+    /// The administrator has set it, so a server that cannot comply fails.
+    Required,
+}
+
+impl Demand {
+    /// Reads the parameter.
+    pub fn of(context: &Context) -> Self {
+        if !context.is_true(PARAMETER) {
+            return Self::Off;
+        }
+
+        let is_set = context.variable(&format!("OCF_RESKEY_{PARAMETER}")).is_some();
+        if is_set { Self::Required } else { Self::Default }
+    }
+}
+
+/// The code of the failure if a server lacks the plug-ins, or the account the privileges for them.
+pub const UNAVAILABLE: Code = Code::NotInstalled;
 
 /// The result of [`SemiSync::await_acknowledgement`].
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -82,8 +110,14 @@ impl<'a> SemiSync<'a> {
                 if is_installed(&variables, side) {
                     continue;
                 }
-                if let Err(error) = install(client, side) {
-                    errors.push(error);
+                match install(client, side) {
+                    // A replica offers its acknowledgements only when it connects to a server with this plug-in.
+                    Ok(()) if side == source => warn_on_failure(
+                        "cannot make the replicas reconnect",
+                        sessions::disconnect_replicas(client).map_err(Failure::from),
+                    ),
+                    Ok(()) => {}
+                    Err(error) => errors.push(error),
                 }
                 variables = read_variables(client)?;
             }
@@ -103,8 +137,28 @@ impl<'a> SemiSync<'a> {
         }
 
         let error = errors.first().map(ToString::to_string).unwrap_or_default();
-        let reason = format!("semi_sync=true, but the server has no plug-in for it: {error}");
-        Err(Failure::new(Code::NotInstalled, reason))
+        let reason = format!("the server has no plug-in for semi_sync: {error}");
+        Err(Failure::new(UNAVAILABLE, reason))
+    }
+
+    /// Fails if the account may not change the settings. It may if it has set the unlimited wait.
+    pub fn require_privileges(&self) -> Result<(), Failure> {
+        if self.wait_when_opened == Wait::Unlimited {
+            return Ok(());
+        }
+
+        let unchanged = [self.source, self.replica].map(|side| {
+            let name = format!("rpl_semi_sync_{side}_trace_level");
+            format!("SET GLOBAL {name}=@@global.{name}")
+        });
+        match self.client.rows(&unchanged.join("; ")) {
+            Ok(_) => Ok(()),
+            Err(error) if error.is_lack_of_privilege() => {
+                let reason = format!("replication_user may not enable semi_sync: {error}");
+                Err(Failure::new(UNAVAILABLE, reason))
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Makes this server acknowledge what it receives, from its next connection on.

@@ -194,6 +194,16 @@ impl Sessions {
     }
 }
 
+/// Ends the connections of the replicas that use the same account as this client. They reconnect by themselves.
+pub fn disconnect_replicas(client: &Client<'_>) -> Result<(), Error> {
+    let rows = client.rows(
+        "SELECT id AS id FROM information_schema.processlist \
+         WHERE command LIKE 'Binlog Dump%' AND user = SUBSTRING_INDEX(USER(), '@', 1)",
+    )?;
+    let sessions: Vec<u64> = rows.iter().filter_map(|row| row.get("id")?.parse().ok()).collect();
+    client.kill(&sessions)
+}
+
 /// Disconnects the clients of a demoted server that hold row locks. They can no longer commit. Those that came through
 /// the service address cannot even disconnect, and would block replication until their connections time out.
 pub fn end_open_writes(client: &Client<'_>) -> Result<(), Error> {

@@ -196,8 +196,9 @@ fn other_channels(pair: &Pair) -> Done {
     pair.switch_to("node1")
 }
 
+/// Returns to the default, which is semi-synchronous replication.
 pub fn use_semi_sync(pair: &Pair) -> Done {
-    pair.sh("node1", "crm_resource -r db --set-parameter semi_sync -v true")?;
+    pair.sh("node1", "crm_resource -r db --delete-parameter semi_sync")?;
     pair.until_mode("node1", "semi-sync")?;
     pair.until_idle("node1")
 }

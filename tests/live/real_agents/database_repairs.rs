@@ -23,6 +23,8 @@ const SCENES: &[(&str, Scene)] = &[
     ("a filter of the binary log", log_filter),
     ("a replica that skips errors", skipped_errors),
     ("acknowledgements that were switched off", withheld_acknowledgements),
+    ("an upgrade finds asynchronous replication", asynchronous_pair),
+    ("an account that may not enable semi_sync", unavailable_semi_sync),
     ("an account without its privileges", revoked_privileges),
     ("a standby with a broken replica", standby_with_broken_replica),
     ("a standby with a slow shutdown", standby_with_slow_shutdown),
@@ -468,6 +470,59 @@ fn withheld_acknowledgements(pair: &Pair) -> Done {
     pair.sql("node2", &format!("stop replica; set global {switch}=0; start replica"))?;
 
     pair.until_query("node2", &format!("select @@{switch}"), "1")?;
+    pair.until_protected("node2")
+}
+
+/// The servers and the record are put into the state in which release 0.5 leaves a pair that has not set `semi_sync`.
+fn asynchronous_pair(pair: &Pair) -> Done {
+    let [source, replica] =
+        if pair.is_mariadb()? { ["master", "slave"] } else { ["source", "replica"] };
+    let processes = || ["node1", "node2"].map(|node| pair.sh(node, "cat /run/db/pid"));
+    pair.until_protected("node2")?;
+    let before = processes();
+
+    pair.set_maintenance(true)?;
+    pair.until_released("node1")?;
+    pair.sql("node1", &format!("set global rpl_semi_sync_{source}_enabled=0"))?;
+    pair.sql("node2", &format!("stop replica; set global rpl_semi_sync_{replica}_enabled=0"))?;
+    let record = "crm_attribute -n db-primary -G -q | sed 's/alone/async/; s/ covers=.*//'";
+    pair.sh("node1", &format!("crm_attribute -n db-primary -v \"$({record})\""))?;
+    pair.set_maintenance(false)?;
+
+    // Without a replica, commits do not wait, and the record does not forbid a failover.
+    pair.until("node1", "crm status | grep 'replication is still asynchronous'")?;
+    pair.sql("node1", "create table shop.upgraded (n int primary key)")?;
+    pair.expect("node1", &format!("select @@rpl_semi_sync_{source}_enabled"), "0")?;
+    pair.sh("node1", "crm_attribute -n db-primary -G -q | grep '^node1 async'")?;
+
+    pair.sql("node2", "start replica")?;
+    pair.until_protected("node2")?;
+    if processes() == before { Ok(()) } else { Err("a server was restarted".into()) }
+}
+
+/// MySQL has no separate privilege for it.
+fn unavailable_semi_sync(pair: &Pair) -> Done {
+    if !pair.is_mariadb()? {
+        return Ok(());
+    }
+    let privileges = "super, replication master admin on *.*";
+    let accounts = pair.sql(
+        "node1",
+        "select group_concat(concat('repl@', quote(host))) from mysql.user where user='repl'",
+    )?;
+    pair.until_protected("node2")?;
+
+    pair.set_maintenance(true)?;
+    pair.until_released("node1")?;
+    pair.sql("node1", "set global rpl_semi_sync_master_enabled=0")?;
+    pair.sql("node1", &format!("revoke {privileges} from {accounts}"))?;
+    pair.set_maintenance(false)?;
+    pair.until("node1", "crm status | grep 'would not survive.*may not enable semi_sync'")?;
+    pair.until_mode("node1", "async")?;
+
+    pair.switch_to("node2")?;
+    pair.switch_to("node1")?;
+    pair.sql("node1", &format!("grant {privileges} to {accounts}"))?;
     pair.until_protected("node2")
 }
 

@@ -87,13 +87,13 @@ impl Pair {
         Ok(())
     }
 
-    /// Gives the servers to the cluster, and waits until node1 is the primary.
+    /// Gives the servers to the cluster, with asynchronous replication, and waits until node1 is the primary.
     pub fn configure(&self, password: &str) -> Done {
         self.cluster.crm(&format!(
             "configure\nproperty stonith-action=off\nop_defaults timeout=300s\n\
              primitive power stonith:external/switch params hostlist='node1 node2'\n\
              primitive db ocf:crm:mysql params {} replication_user=repl replication_passwd=\"{password}\" \
-             max_slave_lag=600 semi_sync_timeout=2s \
+             max_slave_lag=600 semi_sync=false semi_sync_timeout=2s \
              op monitor interval=1s role=Promoted op monitor interval=2s role=Unpromoted\n\
              clone db-clone db meta promotable=true notify=true\n\
              location first db-clone role=Promoted 10: node1\ncommit\n",

@@ -30,7 +30,7 @@ class Mariadb(Service):
     # One monitor of the primary, and two of the replica.
     checking_interval = 35
     failover_limit = 100
-    agent = "ocf:crm:mysql params semi_sync=true"
+    agent = "ocf:crm:mysql params"
     settings = "log_slave_updates=1\ngtid_strict_mode=1\n"
 
     def start(self) -> Writer:
@@ -78,10 +78,10 @@ class Mariadb(Service):
 
 
 class AsynchronousMariadb(Mariadb):
-    """The agent's default."""
+    """The same without the agent's default."""
 
     is_asynchronous = True
-    agent = "ocf:crm:mysql params"
+    agent = "ocf:crm:mysql params semi_sync=false"
 
 
 class DebianMariadb(AsynchronousMariadb):

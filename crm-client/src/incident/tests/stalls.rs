@@ -27,8 +27,7 @@ impl Story {
     fn analyze_semi_synchronous(&self) -> Analysis {
         let text = "<cib><configuration><resources><clone id='db-clone'>\
             <meta_attributes id='m'><nvpair id='p' name='promotable' value='true'/></meta_attributes>\
-            <primitive id='db' class='ocf' provider='crm' type='mysql'><instance_attributes id='i'>\
-            <nvpair id='s' name='semi_sync' value='true'/></instance_attributes></primitive>\
+            <primitive id='db' class='ocf' provider='crm' type='mysql'></primitive>\
             </clone></resources><constraints/></configuration><status/></cib>";
 
         let mut merged = self.merged();

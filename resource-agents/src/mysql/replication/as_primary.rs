@@ -10,25 +10,35 @@
 //! [`Replication::supervise`] has recorded `Alone` and suspended the waiting. It resumes the waiting when a replica
 //! has reached the *checkpoint*: the position, or set of transactions, that the primary had at its previous check.
 //! While no monitor runs, the [commit guard](crate::mysql::guard), a background process, releases blocked commits.
+//!
+//! A primary that is found with the record `Async`, as after an upgrade, keeps that mode if `semi_sync` only has its
+//! default, until a replica is ready to acknowledge. `Alone` would forbid a failover that has been possible so far.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crm_scalar::condition::{Condition, PEER_UNREACHABLE, Severity};
+use crm_scalar::condition::{Condition, PEER_UNREACHABLE, SEMI_SYNC_OFF, Severity};
 
 use super::{Committed, DISK_FULL, PROMOTED, Replication, Urgency};
 use crate::attribute;
 use crate::declare::{Code, Failure};
 use crate::mysql::guard::Guard;
-use crate::mysql::primary::Mode;
-use crate::mysql::semi_sync::{SemiSync, Wait};
+use crate::mysql::primary::{Mode, Primary};
+use crate::mysql::semi_sync::{Demand, SemiSync, UNAVAILABLE, Wait};
 use crate::mysql::{pause, record, warn_on_failure, warning};
+use crate::state::StateFile;
 use crm_scalar::gtid::Position;
 
 /// Whether the primary's commits wait for a replica.
 enum SemiSyncState {
     Active,
     Suspended,
+    /// The administrator has switched it off.
+    Off,
+    /// The server has replicated asynchronously so far, and no replica is ready to acknowledge yet.
+    Pending,
+    /// The server replicates asynchronously, for this reason.
+    Unavailable(String),
 }
 
 /// What a check does to semi-synchronous replication.
@@ -70,7 +80,9 @@ impl Replication<'_> {
         if is_disk_full {
             return Ok(Some(self.disk_full()));
         }
-        Ok(semi_sync_problem.or(log_problem))
+        // Of equally severe problems, the last is returned.
+        let problems = [log_problem, semi_sync_problem].into_iter().flatten();
+        Ok(problems.max_by_key(|problem| problem.severity))
     }
 
     /// The node that was promoted while this primary hung or was cut off, which only a cluster without fencing allows.
@@ -105,14 +117,18 @@ impl Replication<'_> {
         const SUSPENDED: &str = "no replica acknowledges commits: semi-synchronous replication is suspended, and \
                                  failover is impossible until a replica has caught up";
 
-        // The guard takes over the supervision when this process exits.
-        if self.context.is_true("semi_sync") {
-            warn_on_failure("cannot start the commit guard", Guard::new(self.context).stand_by());
-        }
-
-        let Some(semi_sync) = self.semi_sync()? else { return Ok(None) };
-        match self.supervise(&semi_sync, position) {
-            Ok(SemiSyncState::Active) => Ok(None),
+        match self.advance_semi_sync(position) {
+            Ok(SemiSyncState::Active | SemiSyncState::Off) => Ok(None),
+            Ok(SemiSyncState::Pending) => {
+                let text = "replication is still asynchronous, so a failover can lose the last transactions";
+                let advice = "semi-synchronous replication begins when a replica runs this release and has caught up";
+                Ok(Some(Condition::new(Severity::Notice, SEMI_SYNC_OFF, text, advice)))
+            }
+            Ok(SemiSyncState::Unavailable(reason)) => {
+                let text = format!("a failover can lose the last transactions, because {reason}");
+                let advice = "correct that on all nodes, or accept the risk with semi_sync=false, which restarts the servers";
+                Ok(Some(warning(SEMI_SYNC_OFF, text, advice)))
+            }
             Ok(SemiSyncState::Suspended) => {
                 let advice = "see 'crm status' for the state of the replicas; it resumes when one has caught up";
                 Ok(Some(warning(PEER_UNREACHABLE, SUSPENDED.into(), advice)))
@@ -122,6 +138,70 @@ impl Replication<'_> {
             }
             Err(failure) => Err(failure),
         }
+    }
+
+    /// Begins or supervises semi-synchronous replication, as far as the parameter and the server allow.
+    fn advance_semi_sync(&self, position: &Position) -> Result<SemiSyncState, Failure> {
+        let demand = Demand::of(self.context);
+        if demand == Demand::Off {
+            return Ok(SemiSyncState::Off);
+        }
+
+        let semi_sync = match self.open_semi_sync() {
+            Err(Failure { code: UNAVAILABLE, reason }) if demand == Demand::Default => {
+                self.withdraw_promise()?;
+                return Ok(SemiSyncState::Unavailable(reason));
+            }
+            result => result?,
+        };
+        if demand == Demand::Default && self.stays_asynchronous(&semi_sync, position)? {
+            return Ok(SemiSyncState::Pending);
+        }
+
+        // The guard takes over the supervision when this process exits.
+        warn_on_failure("cannot start the commit guard", Guard::new(self.context).stand_by());
+        self.supervise(&semi_sync, position)
+    }
+
+    /// Corrects a record that relies on semi-synchronous replication, which the server has stopped allowing.
+    fn withdraw_promise(&self) -> Result<(), Failure> {
+        match record::read(self.context)? {
+            Some(Primary { node, mode: Mode::SemiSync | Mode::Alone, .. }) if node == self.node => {
+                self.record_self(Mode::Async, BTreeSet::new())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether the server has replicated asynchronously so far, and commits would block if they began to wait.
+    fn stays_asynchronous(
+        &self,
+        semi_sync: &SemiSync<'_>,
+        position: &Position,
+    ) -> Result<bool, Failure> {
+        // Commits that already wait need supervision, whatever the record has.
+        if semi_sync.wait_when_opened == Wait::Unlimited {
+            return Ok(false);
+        }
+        if record::read(self.context)?.is_none_or(|recorded| recorded.mode != Mode::Async) {
+            return Ok(false);
+        }
+
+        let is_replica_ready = semi_sync.has_responsive_replica(self.acknowledgement_limit())?
+            && self.has_replica_at(&self.async_checkpoint)?;
+        if is_replica_ready {
+            // `supervise` then finds the same replica ready.
+            self.checkpoint.write(&self.async_checkpoint.read()?.unwrap_or_default())?;
+            self.async_checkpoint.remove()?;
+        } else {
+            self.async_checkpoint.write(&position.to_string())?;
+        }
+        Ok(!is_replica_ready)
+    }
+
+    /// For how long a check watches blocked commits.
+    fn acknowledgement_limit(&self) -> Duration {
+        self.context.time("semi_sync_timeout").min(self.context.timeout() / 3)
     }
 
     /// Suspends or resumes semi-synchronous replication.
@@ -145,8 +225,8 @@ impl Replication<'_> {
         // new record passes that list on.
         let covers = recorded.map_or_else(BTreeSet::new, |primary| primary.covers);
 
-        let limit = self.context.time("semi_sync_timeout").min(self.context.timeout() / 3);
-        let has_responsive_replica = semi_sync.has_responsive_replica(limit)?;
+        let has_responsive_replica =
+            semi_sync.has_responsive_replica(self.acknowledgement_limit())?;
 
         let is_waiting = match semi_sync.wait_when_opened {
             Wait::Unlimited => true,
@@ -212,7 +292,8 @@ impl Replication<'_> {
         }
 
         // To begin waiting, a replica must also have caught up.
-        Ok(if self.has_current_replica()? { Adjustment::Resume } else { Adjustment::Suspend })
+        let has_caught_up = self.has_replica_at(&self.checkpoint)?;
+        Ok(if has_caught_up { Adjustment::Resume } else { Adjustment::Suspend })
     }
 
     /// Ends the server's waiting for replicas. `Alone` must have been recorded.
@@ -227,8 +308,8 @@ impl Replication<'_> {
     }
 
     /// Whether a replica has what this primary had at its previous check, so that commits need not wait long.
-    fn has_current_replica(&self) -> Result<bool, Failure> {
-        let checkpoint = self.checkpoint.read()?.and_then(|text| Position::read(&text));
+    fn has_replica_at(&self, checkpoint: &StateFile) -> Result<bool, Failure> {
+        let checkpoint = checkpoint.read()?.and_then(|text| Position::read(&text));
         let others = self.other_positions()?;
 
         let Some(checkpoint) = checkpoint else { return Ok(false) };
@@ -248,7 +329,8 @@ impl Replication<'_> {
         let begin = Instant::now();
         let first_checkpoint = self.checkpoint.read()?;
 
-        while self.check_primary()?.is_some()
+        // Asynchronous replication is left to the monitor, so that it delays no failover.
+        while self.check_primary()?.is_some_and(|problem| problem.code != SEMI_SYNC_OFF)
             && !self.other_positions()?.is_empty()
             && begin.elapsed() < self.patience(urgency)
         {

@@ -29,6 +29,7 @@ use crate::declare::Failure;
 use crate::mysql::database::Replica;
 use crate::mysql::eligibility::{Facts, Stage, Verdict};
 use crate::mysql::memory::Role;
+use crate::mysql::primary::Mode;
 use crate::mysql::sessions::overriding_locks;
 use crate::mysql::{password, warn_on_failure};
 
@@ -76,8 +77,13 @@ impl Replication<'_> {
     ) -> Result<Facts, Failure> {
         let facts = self.current_facts()?;
 
+        let is_unattached = !awaits_first_role && self.replicates_unattached(&facts)?;
+        if is_unattached && replicates_asynchronously(&facts) {
+            return self.begin_to_acknowledge();
+        }
+
         // A change of the membership can cancel the notification of a promotion, so the monitor must attach it too.
-        let needs_attachment = awaits_first_role || self.replicates_unattached(&facts)?;
+        let needs_attachment = awaits_first_role || is_unattached;
         if let Some(source) = facts.source_to_attach(needs_attachment)
             && self.runs_as_primary(source)
         {
@@ -97,6 +103,17 @@ impl Replication<'_> {
             return Ok(false);
         }
         Ok(self.semi_sync()?.is_some_and(|semi_sync| !semi_sync.acknowledged_when_opened))
+    }
+
+    /// Offers acknowledgements to a primary that has not asked for them so far, as during an upgrade. Only the receiver
+    /// restarts, so the replica keeps its relay log, and stays promotable.
+    fn begin_to_acknowledge(&self) -> Result<Facts, Failure> {
+        if let Some(semi_sync) = self.semi_sync()? {
+            semi_sync.acknowledge()?;
+            self.database.stop_receiver()?;
+            self.database.start_receiver()?;
+        }
+        self.wait_until(self.grace(), Facts::is_connected)
     }
 
     /// The facts, with the cluster's record of the primary checked against the source in use, if there is one.
@@ -247,6 +264,14 @@ impl Replication<'_> {
         })?;
         self.publish_verdict(&facts, Stage::Routine).map(drop)
     }
+}
+
+/// Whether this server's source is the recorded primary, and does not wait for replicas.
+fn replicates_asynchronously(facts: &Facts) -> bool {
+    let Some((primary, replica)) = facts.primary.as_ref().zip(facts.replica.as_ref()) else {
+        return false;
+    };
+    primary.mode == Mode::Async && primary.node == replica.source
 }
 
 /// Whether this server has diverged from the new primary, judged only by that primary's recorded and published

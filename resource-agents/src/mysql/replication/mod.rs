@@ -34,7 +34,7 @@ use super::client::Client;
 use super::database::Database;
 use super::memory::Role;
 use super::primary::{Mode, Primary};
-use super::semi_sync::SemiSync;
+use super::semi_sync::{Demand, SemiSync, UNAVAILABLE};
 use super::server::Server;
 use super::{identity, login, memory, record, warn_on_failure};
 use crate::attribute;
@@ -68,6 +68,8 @@ pub struct Replication<'a> {
     process: Option<String>,
     /// Holds the position that a primary had at its previous check. A replica that has reached it counts as caught up.
     checkpoint: StateFile,
+    /// The same for a primary that still replicates asynchronously, whose `checkpoint` is as old as its promotion.
+    async_checkpoint: StateFile,
     /// Holds the position that a replica had received when its backlog prevented a promotion, until that is applied.
     deferral: StateFile,
     /// Exists while the [event scheduler](super::scheduler) is off only because the server is not the primary.
@@ -122,6 +124,7 @@ impl<'a> Replication<'a> {
             observed_process: server.note("observed"),
             process: server.process().and_then(identity::stamp),
             checkpoint: server.note("checkpoint"),
+            async_checkpoint: server.note("async-checkpoint"),
             deferral: server.note("deferred"),
             scheduler_paused: server.note("scheduler"),
             without_role: server.note("restarted"),
@@ -242,12 +245,24 @@ impl<'a> Replication<'a> {
         record::write(self.context, &primary)
     }
 
-    /// The server's semi-synchronous replication, if the parameter `semi_sync` is set.
+    /// The server's semi-synchronous replication, unless it is off, or is only the default and is unavailable.
     fn semi_sync(&self) -> Result<Option<SemiSync<'_>>, Failure> {
-        if !self.context.is_true("semi_sync") {
+        let demand = Demand::of(self.context);
+        if demand == Demand::Off {
             return Ok(None);
         }
-        Ok(Some(SemiSync::open(&self.database.client)?))
+
+        match self.open_semi_sync() {
+            Err(Failure { code: UNAVAILABLE, .. }) if demand == Demand::Default => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// Fails with [`UNAVAILABLE`] if the server or the account does not allow semi-synchronous replication.
+    fn open_semi_sync(&self) -> Result<SemiSync<'_>, Failure> {
+        let semi_sync = SemiSync::open(&self.database.client)?;
+        semi_sync.require_privileges()?;
+        Ok(semi_sync)
     }
 
     /// Whether the instance on a node has the promotion score of a running primary.

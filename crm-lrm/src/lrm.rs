@@ -243,12 +243,6 @@ impl Lrm {
         self.shared.state().drbd.clone().unwrap_or_default()
     }
 
-    /// Runs the monitors of this DRBD resource at once.
-    pub fn expedite_drbd(&self, name: &str) {
-        let is_affected = |operation: &Operation| drbd::monitored_by(operation) == Some(name);
-        self.shared.change(|schedule, now| schedule.expedite(is_affected, now));
-    }
-
     /// The recurring calls.
     pub fn recurring(&self) -> Vec<CallInfo> {
         self.calls().into_iter().filter(|call| !call.interval.is_zero()).collect()

@@ -26,7 +26,6 @@ mod events;
 mod failed_fencings;
 mod fencer;
 mod group;
-mod lone_writers;
 mod machine;
 mod node_queries;
 mod observer;
@@ -64,7 +63,6 @@ pub use failed_fencings::FailedFencingsFile;
 pub use fencer::Fencer;
 pub use group::Group;
 use group::GroupInput;
-pub use lone_writers::LoneWriters;
 pub use node_queries::NodeQueries;
 pub use observer::Observer;
 pub use output::AgentOutput;
@@ -108,8 +106,6 @@ pub struct Parts {
     pub running: Running,
     /// The runtime file from which agents read their promotion scores.
     pub scores: ScoreFile,
-    /// The runtime file from which the DRBD agent learns that its copy misses writes.
-    pub lone_writers: LoneWriters,
     /// Requests of local clients.
     pub clients: Clients,
     /// Requests of other members about this machine.
@@ -270,9 +266,8 @@ impl Driver {
 
     /// Does the periodic work of the parts. Returns the machine's load, if it is known, as the next input.
     fn every_second(&mut self) -> Result<Option<Input>, End> {
-        // Keep the runtime files for agents up to date, and ask for a newer node list if quorum has long been missing.
+        // Keep the runtime file for agents up to date, and ask for a newer node list if quorum has long been missing.
         self.parts.scores.follow(self.controller.replica().cib());
-        self.parts.lone_writers.every_second(&self.controller);
         self.parts.configuration.poll_peers();
 
         // A failed test of the disk counts as a failed write.

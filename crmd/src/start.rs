@@ -27,8 +27,8 @@ use self::environment::Environment;
 use crate::account::Traces;
 use crate::driver::{
     self, AgentOutput, Background, Beginning, Clients, Configuration, Disk, DiskProbe, End,
-    EventLog, FailedFencingsFile, Fencer, Group, LoneWriters, NodeQueries, Observer, Parts,
-    Planner, Supervision,
+    EventLog, FailedFencingsFile, Fencer, Group, NodeQueries, Observer, Parts, Planner,
+    Supervision,
 };
 use crate::engine::corosync_api;
 use crate::history_fetch::HistoryFetch;
@@ -485,7 +485,6 @@ async fn serve(
         disk_probe,
         running,
         scores: ScoreFile::new(&places.run, node),
-        lone_writers: LoneWriters::new(&places.run, lrm.clone()),
         clients: Clients::new(requests, server::SocketMode::new(socket.clone(), open)),
         observer: Observer::new(journal.archive().ledger(), lrm.clone(), background.clone()),
         events: EventLog::start(journal, watchers, Alerts::new(&lrm), beginning),

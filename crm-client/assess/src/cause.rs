@@ -178,7 +178,7 @@ fn leftover(plan: &Plan, origin: Option<&Origin>) -> Option<String> {
     let Origin::Cib { id } = origin? else { return None };
     let location = plan.locations.iter().find(|location| location.id == *id)?;
     if id.starts_with(crm_core::model::ownership::DRBD_CONSTRAINT) {
-        return Some("let DRBD resynchronize with the node that has the newer data, after any repair that the status names; its handler then removes the constraint, and otherwise the command repair split-brain does".into());
+        return Some("let DRBD resynchronize with the node that has the newer data, after any repair that the status names; the constraint then ends by itself, and otherwise the command repair split-brain removes it".into());
     }
     id.starts_with("cli-").then(|| format!("crm resource clear {}", plan[location.rsc].xml_id))
 }

@@ -12,7 +12,7 @@ use crm_core::model::status::{self, NodeState, history::base};
 use crm_core::rules::Moment;
 use crm_core::scalar::condition::{
     FORWARDING_OFF, LOG_NOT_FLUSHED, NO_REAL_SERVER, PEER_UNREACHABLE, REPLICATION_DELAYED,
-    REPLICATION_FILTERED, Severity, TABLE_REFUSED, UNFIT_AS_PRIMARY,
+    REPLICATION_FILTERED, SEMI_SYNC_OFF, Severity, TABLE_REFUSED, UNFIT_AS_PRIMARY, UNSAFE_SETTING,
 };
 use crm_language::Kind;
 use crm_language::configuration::{Configuration, Object};
@@ -161,7 +161,7 @@ fn lossy_instance(cib: &Element, trouble: Trouble) -> Option<LossyInstance> {
 
     let is_lossy = match code.as_str() {
         LOG_NOT_FLUSHED | REPLICATION_DELAYED | REPLICATION_FILTERED | TABLE_REFUSED
-        | UNFIT_AS_PRIMARY => true,
+        | UNFIT_AS_PRIMARY | UNSAFE_SETTING | SEMI_SYNC_OFF => true,
         // The active director reports these as critical.
         FORWARDING_OFF | NO_REAL_SERVER => severity == Severity::Warning,
         // The primary commits alone, which its replicas learn only at their next monitor.

@@ -5,8 +5,8 @@
 //! and those that stay. If clients depend on one that is ruled out, the best of the others must be able to take over.
 //!
 //! For example, A is primary and B is resynchronizing. A standby of A is hindered until B has caught up, but a standby
-//! of B is not hindered at all. A copy is *current* if it has all data, and *banned* while the constraint of DRBD's
-//! fence handler forbids its promotion.
+//! of B is not hindered at all. A copy is *current* if it has all data, and *banned* while a constraint of DRBD's
+//! fence handler or of the daemon forbids its promotion.
 
 use crm_core::scalar::condition::{REPLICATION_DELAYED, REPLICATION_FILTERED, UNFIT_AS_PRIMARY};
 
@@ -78,7 +78,8 @@ impl Replicated {
     /// be about to start, so it counts as catching up.
     pub fn obstacle(&self, copy: &Replica, is_busy: bool) -> Option<Hindrance> {
         let may_be_starting = !copy.is_active && is_busy;
-        if copy.resync.is_some() || may_be_starting {
+        let is_ban_ending = copy.is_banned_by_daemon && copy.is_active && self.is_current(copy);
+        if copy.resync.is_some() || may_be_starting || is_ban_ending {
             return Some(Hindrance::CatchingUp(self.describe(copy)));
         }
 
@@ -178,6 +179,19 @@ mod tests {
 
     fn standby(data: &Replicated, node: &str) -> Option<Hindrance> {
         data.hindrance(Departure::Nodes(&[node.into()]), true)
+    }
+
+    #[test]
+    fn work_waits_for_the_daemon_to_lift_its_ban_on_a_current_copy() {
+        let hindrance = |state| {
+            let mut data = Replicated::example(&[SOURCE, state]);
+            (data.copies[1].is_banned, data.copies[1].is_banned_by_daemon) = (true, true);
+            standby(&data, "n1")
+        };
+
+        assert!(matches!(hindrance(READY), Some(Hindrance::CatchingUp(_))));
+        let disconnected = "Secondary Connecting Unknown UpToDate DUnknown";
+        assert!(matches!(hindrance(disconnected), Some(Hindrance::Unusable(_))));
     }
 
     #[test]

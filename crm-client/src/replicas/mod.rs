@@ -9,7 +9,7 @@
 //! - A *report* is what a member's observer has found on its machine; see [`Observed`].
 //! - A *condition* is a finding of an agent's monitor about a running instance. The daemon passes it on as a
 //!   [`Trouble`].
-//! - A copy is *banned* while the constraint of DRBD's fence handler forbids its promotion.
+//! - A copy is *banned* while a constraint of DRBD's fence handler or of the daemon forbids its promotion.
 //! - The [`Verdict`] is whether the MySQL agent considers a replica promotable.
 
 mod handover;
@@ -21,7 +21,7 @@ use std::fmt;
 use crm_api::trouble::Trouble;
 use crm_core::Score;
 use crm_core::agents::{Facts, Manages};
-use crm_core::model::ownership::DRBD_CONSTRAINT;
+use crm_core::model::ownership::{DRBD_CONSTRAINT, drbd_bans};
 use crm_core::model::status::history::base;
 use crm_core::scalar::condition::{Condition, RESYNC, Severity};
 use crm_core::scheduler::Plan;
@@ -82,8 +82,10 @@ pub struct Replica {
     pub is_failed: bool,
     /// The plan has an instance there.
     pub is_assigned: bool,
-    /// DRBD's fence handler has ruled out its promotion, because another node has continued without it.
+    /// A constraint rules out its promotion, because another node has continued without it.
     pub is_banned: bool,
+    /// That constraint is the daemon's, which ends within seconds once the copy has caught up.
+    pub is_banned_by_daemon: bool,
     /// None while DRBD is down there, or if the node's release does not report it.
     pub drbd: Option<Status>,
     /// Its node cannot read the state of DRBD.
@@ -168,7 +170,7 @@ impl Replica {
         }
 
         let is_still_banned = self.is_banned && self.is_up_to_date();
-        is_still_banned.then(|| "still banned by DRBD's fence handler".into())
+        is_still_banned.then(|| "still banned from promotion".into())
     }
 
     /// The progress of its resynchronization, in words.
@@ -362,6 +364,9 @@ fn copy_on(cluster: &Cluster, plan: &Plan, instances: &[RscIx], node: NodeIx) ->
         is_failed: active.is_some_and(|instance| instance.failed),
         is_assigned: instances.iter().any(|&leaf| plan[leaf].assigned == Some(node)),
         is_banned: forbidding.iter().any(|location| location.id.starts_with(DRBD_CONSTRAINT)),
+        is_banned_by_daemon: forbidding
+            .iter()
+            .any(|location| drbd_bans::is_by_daemon(&location.id)),
         verdict,
         // `add_reports` fills in the rest.
         drbd: None,

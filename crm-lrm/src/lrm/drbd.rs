@@ -129,11 +129,23 @@ impl Follower {
     }
 
     async fn query(&self) -> Reading {
+        let (state, settings) =
+            tokio::join!(self.output(&crm_drbd::QUERY), self.output(&crm_drbd::SETTINGS_QUERY));
+
+        let mut all = crm_drbd::read(&state?);
+        let settings = settings?;
+        for status in &mut all {
+            status.risks = crm_drbd::risks::read(&settings, &status.name);
+        }
+        Ok(all)
+    }
+
+    async fn output(&self, arguments: &[&str]) -> Result<String, String> {
         let output =
-            async { self.start(&crm_drbd::QUERY, Stdio::piped()).await?.wait_with_output().await };
+            async { self.start(arguments, Stdio::piped()).await?.wait_with_output().await };
         let output = output.await.map_err(|error| format!("drbdsetup: {error}"))?;
         match output.status.success() {
-            true => Ok(crm_drbd::read(&String::from_utf8_lossy(&output.stdout))),
+            true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
             false => Err(format!("drbdsetup failed: {}", crate::output::last_line(&output.stderr))),
         }
     }

@@ -1,7 +1,7 @@
 //! What each member has found out about its own machine, and how a daemon talks to its observer (`crm observe`).
 //!
 //! All of it travels as JSON. None of it enters the CIB, so it causes no plan and cannot delay a recovery. Only the state of
-//! DRBD has effects: see [`crm_drbd::LONE_WRITERS`]. It also ends the ban on a copy after a split brain.
+//! DRBD has effects: it begins and ends the bans on promoting a copy that has missed writes.
 
 use std::collections::BTreeMap;
 

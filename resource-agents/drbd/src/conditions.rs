@@ -33,6 +33,7 @@ pub fn of(status: &Status) -> Vec<Condition> {
     if let Some(kib) = status.differing_kib() {
         conditions.push(differences(&status.name, kib));
     }
+    conditions.extend(status.risks.iter().map(|risk| risk.condition(&status.name)));
     conditions
 }
 

@@ -8,7 +8,7 @@
 //! A *copy* is the data of a resource on one node, and its [`Currency`] is how up to date it is. A *good* peer is a
 //! connected one whose disks are `UpToDate`.
 
-use crate::status::{Disk, Status};
+use crate::status::{Disk, Peer, Status};
 
 /// How a copy relates to the newest data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,6 +78,11 @@ impl Status {
         self.accepts_writes()
             && self.peers.len() <= 1
             && self.peers.iter().all(|peer| !peer.is_connected())
+    }
+
+    /// Whether every peer with a disk is connected, and has all that this node has written.
+    pub fn has_replicated_all(&self) -> bool {
+        self.has_only_good_peers() && self.storage_peers().all(Peer::is_connected)
     }
 
     /// On a secondary: how much `drbdadm verify` has found to differ from the primary, if anything.

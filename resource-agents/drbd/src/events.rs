@@ -82,7 +82,7 @@ fn read_status(name: &str, objects: &[Object<'_>]) -> Status {
         .flat_map(|resource| resource.get("suspended").split(','))
         .any(|reason| reason == "fencing");
 
-    Status { name: name.into(), primary, awaits_fencing, peers, volumes, isolated_since: None }
+    Status { name: name.into(), primary, awaits_fencing, peers, volumes, ..Status::default() }
 }
 
 fn read_volume(device: &Object<'_>) -> Volume {

@@ -5,12 +5,13 @@
 //! - [`read`] turns the output of `drbdsetup` into a [`Status`] for each resource.
 //! - [`Currency`] classifies a copy by whether it has the newest data. [`score`] derives the promotion score from that.
 //! - [`conditions`] derives the warnings for the administrator from a status.
-//! - [`definition`] parses DRBD's configuration.
+//! - [`definition`] parses DRBD's configuration, and [`risks`] finds the settings that can lose data.
 
 pub mod conditions;
 mod currency;
 pub mod definition;
 mod events;
+pub mod risks;
 pub mod score;
 mod status;
 
@@ -23,6 +24,8 @@ pub use status::{Connection, Disk, Peer, PeerVolume, Status, Volume};
 pub const MODULE: &str = "/proc/drbd";
 /// The arguments with which `drbdsetup` prints the input of [`read`].
 pub const QUERY: [&str; 4] = ["events2", "--now", "--statistics", "all"];
+/// The arguments with which `drbdsetup` prints the input of [`risks::read`].
+pub const SETTINGS_QUERY: [&str; 2] = ["show", "all"];
 /// The type of DRBD's resource agents, whatever their provider.
 pub const AGENT: &str = "drbd";
 /// The parameter of those agents that names the DRBD resource.
@@ -30,9 +33,6 @@ pub const PARAMETER: &str = "drbd_resource";
 /// The meta attribute in which the daemon passes the agents the nodes that a fence device has fenced, and that have
 /// not rejoined.
 pub const FENCED_NODES: &str = "fenced_uname";
-/// The file in the daemon's run directory with a line `RESOURCE NODE` for each other member that
-/// [writes alone](Status::writes_alone).
-pub const LONE_WRITERS: &str = "drbd-lone-writers";
 
 /// Formats an amount of data for a message. A larger unit is used once the amount reaches ten of that unit.
 pub fn amount(kib: u64) -> String {

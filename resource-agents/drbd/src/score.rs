@@ -6,7 +6,8 @@
 //! - A *good* peer is a connected one whose disks are `UpToDate`. A node without all data can still serve, because DRBD
 //!   then reads from that peer.
 //! - A *client* is a node that is diskless on purpose.
-//! - A copy is *superseded* if the cluster knows that another node has continued without it.
+//!
+//! A node cannot see whether a disconnected peer has continued without it. A constraint rules out its promotion then.
 
 use crate::{Currency, Disk, Peer, Status};
 
@@ -67,8 +68,8 @@ impl Scores {
         i64::from(self.remote).min(i64::from(self.alone) - 1)
     }
 
-    /// Returns the score of a node. [`Status::currency`] explains `is_superseded`.
-    pub fn of(self, status: &Status, is_superseded: bool) -> Score {
+    /// Returns the score of a node.
+    pub fn of(self, status: &Status) -> Score {
         if !status.is_up() || !status.has_quorum() {
             return Score::Remove;
         }
@@ -80,10 +81,10 @@ impl Scores {
         // demotion would only stop the other volumes.
         let empty = status.empty_volumes();
         if status.primary && !empty.is_empty() && status.peers.iter().all(Peer::is_connected) {
-            return self.of(&status.without(&empty), is_superseded);
+            return self.of(&status.without(&empty));
         }
 
-        let currency = status.currency(is_superseded);
+        let currency = status.currency(false);
         if !currency.has_all_data() {
             return self.of_copy_without_all_data(status, currency);
         }
@@ -129,7 +130,7 @@ mod tests {
     use super::*;
 
     fn score(text: &str) -> Score {
-        Scores::read(None).of(&crate::read_one(text, "r0"), false)
+        Scores::read(None).of(&crate::read_one(text, "r0"))
     }
 
     /// The states through which a pair of nodes goes.

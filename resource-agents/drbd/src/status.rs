@@ -6,6 +6,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::risks::Risk;
+
 /// One percent, in the unit of [`PeerVolume::in_sync`].
 const PERCENT: u16 = 100;
 /// The highest value of [`PeerVolume::in_sync`].
@@ -85,6 +87,9 @@ pub struct Status {
     pub peers: Vec<Peer>,
     /// When this node lost its last connection to an up-to-date copy, in seconds of the epoch, if that was observed.
     pub isolated_since: Option<i64>,
+    /// Its settings that can lose data, if they were read. Other members learn them as conditions.
+    #[serde(skip)]
+    pub risks: Vec<Risk>,
 }
 
 /// A volume on this node.

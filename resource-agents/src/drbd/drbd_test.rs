@@ -250,27 +250,6 @@ fn a_notification_sets_the_score_unless_the_daemon_and_the_agent_agree_on_it() {
 }
 
 #[test]
-fn a_copy_that_the_primary_has_left_behind_has_no_score_even_after_that_node_fails() {
-    let disconnected = "Secondary Connecting Unknown UpToDate DUnknown\n";
-    for (state, writers, expected) in [
-        (disconnected, "r0 n2\n", "-D"),
-        ("Secondary Connecting Unknown UpToDate Outdated\n", "r0 n2\n", "-D"),
-        (disconnected, "", "-v 1000"),
-        (disconnected, "r1 n2\nr0 n3\n", "-v 1000"),
-        ("Secondary Connected Primary UpToDate UpToDate\n", "r0 n2\n", "-v 10000"),
-    ] {
-        let stand = Stand::new();
-        stand.state(state);
-
-        for listed in [writers, ""] {
-            stand.write(crm_drbd::LONE_WRITERS, listed);
-            assert_eq!(stand.call("monitor", &[("CRM_meta_on_node", "n1")]), Ok(Code::Ok));
-            assert_eq!(stand.last_score(), format!("-Q -l reboot {expected}"), "{state} {writers}");
-        }
-    }
-}
-
-#[test]
 fn a_primary_without_its_definition_resumes_only_after_its_handler_has_succeeded() {
     let stand = Stand::new();
     stand.state("Primary Connected Secondary UpToDate UpToDate\n");

@@ -55,7 +55,7 @@ impl Device<'_> {
     }
 
     /// The name of the other node, if the definition has exactly one other node.
-    pub(super) fn only_peer(&self) -> Option<String> {
+    fn only_peer(&self) -> Option<String> {
         let dump = self.drbdadm_unstacked(self.resource, &["dump"]).ok()?;
         let mut peers = definition::read(&dump.stdout).pop()?.hosts;
         peers.retain(|host| !host.name.eq_ignore_ascii_case(&self.context.node()));

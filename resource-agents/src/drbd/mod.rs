@@ -6,7 +6,7 @@
 //! This file has the declaration and dispatches the actions. The child modules add the methods of [`Device`].
 //!
 //! - `validate` runs before every action, and `actions` has the actions themselves.
-//! - `score` sets the promotion score, and `behind` outdates a secondary that the primary has continued without.
+//! - `score` sets the promotion score.
 //! - `definition` checks that DRBD's configuration still defines the running resource.
 //! - `fenced` drops the connections to fenced nodes.
 //! - `programs` runs `drbdadm` and `drbdsetup`, whose output the crate `crm-drbd` interprets.
@@ -18,7 +18,6 @@ use std::time::{Duration, Instant};
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 
 mod actions;
-mod behind;
 mod definition;
 mod fenced;
 mod programs;

@@ -12,12 +12,11 @@ use crate::attribute;
 
 impl Device<'_> {
     /// The scores that the parameters configure.
-    pub(super) fn scores(&self) -> Scores {
+    fn scores(&self) -> Scores {
         Scores::read(self.context.text(score::PARAMETER))
     }
 
-    /// Sets or removes the promotion score. Also lifts fencing constraints that are no longer needed, and marks a copy
-    /// as outdated if the primary has continued without it.
+    /// Sets or removes the promotion score. Also lifts fencing constraints that are no longer needed.
     pub(super) fn update_score(&self, status: &Status) {
         if self.yields_to_primary_peer(status) {
             self.remove_score();
@@ -26,13 +25,7 @@ impl Device<'_> {
 
         self.unfence_if_replicated(status);
 
-        // A disconnected secondary still looks UpToDate. It is superseded if the primary reports writing without it.
-        let is_superseded = !status.primary && self.peer_writes_alone();
-        if is_superseded {
-            self.outdate_if_behind(status);
-        }
-
-        match self.scores().of(status, is_superseded) {
+        match self.scores().of(status) {
             Score::Set(score) => self.set_score(score),
             Score::Remove => self.remove_score(),
             Score::Keep => {}

@@ -2,7 +2,7 @@
 
 from lab import GUEST_DEADLINE, LAYOUTS, Crm, GuestLab, Host
 
-from .stacks import SCORE, Drbd, wait_until_redundant
+from .stacks import BANNED, Drbd, wait_until_redundant
 from .steps import peer
 
 DISK = GuestLab.disk
@@ -66,7 +66,7 @@ class Shop:
 
     def stay_down(self, active: Host, stale: Host) -> None:
         """The active node loses its power, and the copy that lacks rows must not replace it."""
-        stale.wait_for(f"drbdadm dstate r0 | grep ^Outdated && ! {SCORE} && crm status | grep protection-lost", GUEST_DEADLINE)
+        stale.wait_for(f"{BANNED} && crm status | grep protection-lost", GUEST_DEADLINE)
         active.run("sync")
         active.crash(lasting=True)
 

@@ -20,7 +20,7 @@ from lab.guide import REPLACEMENTS, Guide
 from .drbd_by_hand import ADDRESS, STACK, create_database
 from .service import Service
 
-# Succeeds while DRBD's handler bans a node from promotion.
+# Succeeds while DRBD's handler or the daemon bans a node from promotion.
 BANNED = "cibadmin -Q -o constraints | grep drbd-fence-by-handler"
 NOT_BANNED = "constraints=$(cibadmin -Q -o constraints) && ! grep drbd-fence-by-handler <<< $constraints"
 SCORE = "crm_attribute --lifetime reboot --name master-db-drbd --query --quiet"

@@ -163,6 +163,12 @@ fn a_copy_that_is_not_current_is_no_protection_whatever_its_score() {
 }
 
 #[test]
+fn the_daemons_ban_on_a_copy_is_a_loss_of_protection_and_no_choice() {
+    let ban = crm_core::model::ownership::drbd_bans::by_daemon("n1", "disks");
+    Pair::new().constrain(&ban.to_string()).expect(EXPOSED, "protection-lost");
+}
+
+#[test]
 fn an_instance_that_would_take_over_with_a_loss_is_no_protection() {
     let reporting = |resource: &str, node: &str, code: &str, severity| {
         let (resource, node, code) = (resource.into(), node.into(), code.into());
@@ -177,6 +183,11 @@ fn an_instance_that_would_take_over_with_a_loss_is_no_protection() {
 
     reporting("disk", "n2", "no-real-server", Warning)
         .expect(EXPOSED, "condition-warning protection-lost");
+
+    reporting("disk", "n1", "unsafe-setting", Warning)
+        .expect(EXPOSED, "condition-warning protection-lost");
+    reporting("disk", "n1", "semi-sync-off", Notice)
+        .expect(EXPOSED, "condition-notice service-unprotected");
 
     let filtered = reporting("disk", "n2", REPLICATION_FILTERED, Notice);
     let problems = filtered.expect(EXPOSED, "condition-notice service-unprotected");

@@ -10,6 +10,7 @@
 //! of other renames applies them to the current configuration first.
 
 pub mod conflict;
+pub mod drbd_bans;
 mod loss;
 mod purpose;
 mod recognize;

@@ -8,7 +8,7 @@ use std::io::Write as _;
 use std::process::{Command, ExitCode};
 
 use crm_core::cib::Element;
-use crm_core::model::ownership::DRBD_CONSTRAINT;
+use crm_core::model::ownership::drbd_bans;
 use crm_core::model::status::fencing::fenced_by_devices;
 
 /// Runs the command. It takes no arguments: DRBD passes the resource and the peer in the environment.
@@ -53,40 +53,13 @@ fn constraint(cib: &Element, resource: &str, node: &str, peer: &str) -> Option<E
     }
 
     let configuration = cib.child("configuration")?;
-    let clone = configuration.descendants().find(|element| is_clone_of(element, resource))?;
-    let ban = promotion_only_on(node, resource, clone.id()?);
+    let clone = drbd_bans::clones_of(cib, resource).next()?;
+    let ban = drbd_bans::by_handler(node, resource, clone.id()?);
 
     if configuration.descendants().any(|element| element.id() == ban.id()) {
         return None;
     }
     Some(ban)
-}
-
-/// Whether an element is a clone that manages the DRBD resource `resource`.
-fn is_clone_of(element: &Element, resource: &str) -> bool {
-    let names_resource = |pair: &Element| {
-        pair.attr("name") == Some(crm_drbd::PARAMETER) && pair.attr("value") == Some(resource)
-    };
-    matches!(element.name(), "clone" | "master") && element.descendants().any(names_resource)
-}
-
-/// The constraint of DRBD's fence handlers, which its unfence handlers remove after a resynchronization.
-pub(crate) fn promotion_only_on(node: &str, resource: &str, clone: &str) -> Element {
-    let id = format!("{DRBD_CONSTRAINT}-{resource}-{clone}");
-    let rule_id = format!("{DRBD_CONSTRAINT}-{resource}-rule-{clone}");
-    let expression_id = format!("{DRBD_CONSTRAINT}-{resource}-expr-{clone}");
-
-    let expression = Element::new("expression")
-        .with("attribute", "#uname")
-        .with("operation", "ne")
-        .with("value", node)
-        .with("id", expression_id);
-    let rule = Element::new("rule")
-        .with("role", "Master")
-        .with("score", "-INFINITY")
-        .with("id", rule_id)
-        .with_child(expression);
-    Element::new("rsc_location").with("rsc", clone).with("id", id).with_child(rule)
 }
 
 #[cfg(test)]
@@ -98,7 +71,7 @@ mod tests {
 
     #[test]
     fn only_a_peer_that_a_device_has_fenced_is_banned_and_no_ban_is_replaced() {
-        let text = "<cib><configuration><clone id='c'><nvpair name='drbd_resource' value='r0'/></clone></configuration><status/></cib>";
+        let text = "<cib><configuration><resources><clone id='c'><nvpair name='drbd_resource' value='r0'/></clone></resources></configuration><status/></cib>";
         for (device, standing, is_banned) in [
             ("bmc", Standing::Fenced, true),
             (OPERATOR, Standing::Fenced, false),

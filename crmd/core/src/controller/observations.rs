@@ -1,4 +1,4 @@
-//! Distributes what the members' observers have found. No decision of the controller reads it.
+//! Distributes what the members' observers have found. Of that, the controller's decisions read only the state of DRBD.
 //!
 //! A report ends with its node's membership. The ledger outlives the coordinator that has written it: every member keeps the
 //! one with the highest serial number.
@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use crm_api::observation::MAX_BYTES;
+use crm_api::observation::{MAX_BYTES, NodeReport};
 use crm_api::proto::ObservationReply;
+use crm_drbd::Status;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Observation, envelope::Body};
 
@@ -18,6 +19,8 @@ use super::outbox::Outbox;
 #[derive(Clone, Debug, Default)]
 pub struct Observations {
     reports: BTreeMap<NodeId, Bytes>,
+    /// The state of DRBD in each of those reports.
+    drbd: BTreeMap<NodeId, Vec<Status>>,
     ledger: (u64, Bytes),
     /// The last ledger that each member has sent.
     sent_ledgers: BTreeMap<NodeId, Bytes>,
@@ -27,6 +30,11 @@ impl Observations {
     /// The report of each member.
     pub fn reports(&self) -> &BTreeMap<NodeId, Bytes> {
         &self.reports
+    }
+
+    /// The DRBD resources that are up, each with the member that has reported it.
+    pub fn drbd(&self) -> impl Iterator<Item = (NodeId, &Status)> {
+        self.drbd.iter().flat_map(|(node, all)| all.iter().map(|status| (*node, status)))
     }
 
     /// The newest ledger with its serial number, which is 0 if there is none.
@@ -59,7 +67,11 @@ impl Observations {
         let bounded = |data: &Bytes| {
             (1..=MAX_BYTES).contains(&data.len()).then(|| Bytes::copy_from_slice(data))
         };
-        self.reports.extend(bounded(&message.report).map(|report| (from, report)));
+        if let Some(report) = bounded(&message.report) {
+            let parsed: NodeReport = serde_json::from_slice(&report).unwrap_or_default();
+            self.drbd.insert(from, parsed.drbd);
+            self.reports.insert(from, report);
+        }
         if let Some(ledger) = bounded(&message.ledger) {
             self.sent_ledgers.insert(from, ledger.clone());
             self.ledger = std::mem::take(&mut self.ledger).max((message.ledger_serial, ledger));
@@ -69,6 +81,7 @@ impl Observations {
     pub(super) fn begin_view(&mut self, local: NodeId, view: &View, out: &mut Outbox) {
         for (node, _) in &view.departed {
             self.reports.remove(node);
+            self.drbd.remove(node);
             self.sent_ledgers.remove(node);
         }
 

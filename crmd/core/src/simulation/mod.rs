@@ -32,6 +32,7 @@ mod resets;
 mod restarts;
 mod reunions;
 mod scenario;
+mod stale_copies;
 mod started_alone;
 mod suite;
 mod survival;

@@ -78,9 +78,10 @@ def test_hung_secondary(shop: Shop) -> None:
 def test_without_handlers(shop: Shop) -> None:
     active, standby = shop.roles()
     active.run("drbdsetup disk-options 0 --fencing=dont-care")
+    active.wait_for("crm status | grep 'neither fencing nor quorum'")
     shop.lab.cut_replication(standby)
     shop.insert(active, "no-handler")
-    active.run(f"! {BANNED}")
+    active.wait_for(f"{BANNED}.crmd")
 
     shop.stay_down(active, standby)
     shop.lab.restore_replication(standby)

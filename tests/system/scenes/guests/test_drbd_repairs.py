@@ -81,7 +81,7 @@ def lose_newer_copy(shop: Shop, *, returns: bool) -> tuple[Host, Host]:
     active, standby = shop.roles()
     shop.lab.cut_replication(standby)
     shop.insert(active, "unreplicated", is_kept=returns)
-    standby.wait_for(f"{BANNED} && crm status | grep 'Outdated, disconnected since'")
+    standby.wait_for(f"{BANNED} && crm status | grep 'outdated, disconnected since'")
     standby.run("crm configure history | grep drbd-fence-by-handler")
     expect(standby, "crm -F repair accept r0", "no loss has to be accepted", 1)
 
@@ -91,6 +91,8 @@ def lose_newer_copy(shop: Shop, *, returns: bool) -> tuple[Host, Host]:
     expect(standby, "crm repair accept r0", "is LOST", 1)
 
     if returns:
+        # DRBD itself then refuses the promotion, so the repair has to force it.
+        standby.run("drbdadm outdate r0")
         interrupt_accept(standby)
     expect(standby, "crm -y repair accept r0", "is accepted")
     standby.run(f"crm configure show drbd-fence-by-handler-r0-db-drbd-clone | grep 'ne {standby}'")

@@ -1,7 +1,7 @@
 //! `crm repair accept`: starts a service from a copy that may lack the newest data.
 //!
-//! Two things can prevent the promotion of such a copy: the constraint of DRBD's fence handler (the *ban*), and DRBD
-//! itself. The repair bans all other copies instead, and forces the promotion if DRBD would refuse it.
+//! Two things can prevent the promotion of such a copy: a constraint of DRBD's fence handler or of the daemon (the
+//! *ban*), and DRBD itself. The repair bans all other copies instead, and forces the promotion if DRBD would refuse it.
 
 use crm_api::task::drbd::DrbdTask;
 use crm_client::describe::ctime;
@@ -11,11 +11,11 @@ use crm_client::problems::Assessment;
 use crm_client::replicas::{Presence, Replica, Replicated};
 use crm_client::sys::{Hangups, Interrupts};
 use crm_core::cib::Element;
+use crm_core::model::ownership::drbd_bans;
 use crm_drbd::{Currency, Status};
 use crm_language::message::Message;
 
 use super::subject::{self, ResourceName, has};
-use crate::mysql_drbd::fence_peer::promotion_only_on;
 use crate::plan::Plan;
 use crate::wait;
 
@@ -115,9 +115,9 @@ fn force(dialog: &mut dyn Dialog, data: &Replicated, node: &str, plan: Plan) -> 
 ///
 /// DRBD calls no fence handler after a forced promotion, and the abandoned copy still regards itself as the newest.
 fn ban_other_copies(cib: &mut Element, data: &Replicated, node: &str) {
-    let ban = promotion_only_on(node, data.name(), &data.clone);
+    let ban = drbd_bans::by_handler(node, data.name(), &data.clone);
     let constraints = subject::constraints(cib);
-    constraints.retain(|constraint| constraint.id() != ban.id());
+    constraints.retain(|constraint| !constraint.id().is_some_and(|id| subject::is_ban(data, id)));
     constraints.push(ban);
 }
 
@@ -189,9 +189,8 @@ fn banned_at(dialog: &mut dyn Dialog, data: &Replicated, copy: &Replica) -> Opti
     }
 
     // A revision lists an object that it has added as `+ID`.
-    let is_added_ban = |object: &String| {
-        object.strip_prefix('+').is_some_and(|id| subject::is_handler_ban(data, id))
-    };
+    let is_added_ban =
+        |object: &String| object.strip_prefix('+').is_some_and(|id| subject::is_ban(data, id));
     revisions
         .iter()
         .filter(|revision| revision.objects.iter().any(is_added_ban))
@@ -264,6 +263,7 @@ mod tests {
     fn the_ban_turns_against_the_abandoned_copy() {
         let data = Replicated::example(&["", ""]);
         let mut cib = Element::new("cib");
+        subject::constraints(&mut cib).push(drbd_bans::by_daemon("n1", &data.clone));
         ban_other_copies(&mut cib, &data, "n1");
         ban_other_copies(&mut cib, &data, "n2");
 

@@ -167,8 +167,8 @@ fn discard(
         other => other,
     })?;
 
-    // If the victim is not banned, the fence handler's constraint allows only the node whose changes are gone.
-    subject::delete_constraints(dialog, |id| !victim.is_banned && subject::is_handler_ban(data, id))
+    // If the victim is not banned, the ban allows only the node whose changes are gone.
+    subject::delete_constraints(dialog, |id| !victim.is_banned && subject::is_ban(data, id))
 }
 
 fn discard_plan(data: &Replicated, victim: &Replica) -> Plan {

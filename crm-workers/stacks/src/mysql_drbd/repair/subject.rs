@@ -1,7 +1,7 @@
 //! The steps that all DRBD repairs share: finding the resource, choosing a copy, confirming a plan, and waiting.
 //!
-//! Throughout the repairs, `data` is the replicated resource, and a *copy* is its replica on one node. The *handler's
-//! ban* is the constraint with which DRBD's fence handler keeps outdated copies from being promoted.
+//! Throughout the repairs, `data` is the replicated resource, and a *copy* is its replica on one node. The *ban* is the
+//! constraint with which DRBD's fence handler or the daemon keeps outdated copies from being promoted.
 
 use crm_api::task::Task;
 use crm_api::task::drbd::DrbdTask;
@@ -10,7 +10,7 @@ use crm_client::failure::{Failure, Outcome};
 use crm_client::replicas::{Presence, Replica, Replicated};
 use crm_client::{Action, Client, Scope, Terms};
 use crm_core::cib::Element;
-use crm_core::model::ownership::DRBD_CONSTRAINT;
+use crm_core::model::ownership::drbd_bans;
 use crm_drbd::Status;
 use crm_language::message::{Message, Place};
 
@@ -187,9 +187,9 @@ pub fn states(data: &Replicated) -> String {
     Vec::from_iter(data.copies.iter().map(|copy| data.describe(copy))).join("; ")
 }
 
-/// Whether `id` is the ID of the handler's ban for this resource.
-pub fn is_handler_ban(data: &Replicated, id: &str) -> bool {
-    id == format!("{DRBD_CONSTRAINT}-{}-{}", data.name(), data.clone)
+/// Whether `id` is the ID of a ban for this resource.
+pub fn is_ban(data: &Replicated, id: &str) -> bool {
+    id == drbd_bans::handler_id(data.name(), &data.clone) || id == drbd_bans::daemon_id(&data.clone)
 }
 
 /// Deletes the constraints for whose ID `should_delete` returns true.
@@ -253,13 +253,13 @@ fn not_ready_error(data: &Replicated, node: &str, copy: Option<&Replica>) -> Mes
     Message::error(text).help(help)
 }
 
-/// Deletes the handler's ban if the data is fully replicated. A resource may lack the unfence handler that does this.
+/// Deletes the ban if the data is fully replicated. A resource may lack the unfence handler that does this.
 fn lift_obsolete_ban(dialog: &mut dyn Dialog, data: &Replicated) -> Outcome {
     let mut current = data.clone();
     refresh(dialog, &mut current)?;
 
     let is_obsolete = current.copies.iter().any(|copy| has(copy, Status::is_fully_replicated));
-    delete_constraints(dialog, |id| is_obsolete && is_handler_ban(data, id))
+    delete_constraints(dialog, |id| is_obsolete && is_ban(data, id))
 }
 
 /// Waits until the copy on `node` is up to date and no longer banned.

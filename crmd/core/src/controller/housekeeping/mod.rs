@@ -1,21 +1,24 @@
 //! Commits that the cluster makes when their time has come: it settles a commit that was not confirmed,
-//! removes expired move and ban constraints, starts resources that were stopped for a restart, and lets a copy be promoted
-//! again after a conflict.
+//! removes expired move and ban constraints, starts resources that were stopped for a restart, bans a DRBD copy from
+//! promotion while it lacks writes, and lets a copy be promoted again after a conflict.
 //!
 //! Every member derives what is due from its own replica, and the coordinator does it. An unconfirmed commit is
 //! therefore reverted even if the node on which it was made has failed.
 
 mod confirmation;
 mod restarts;
+mod stale_copies;
 
 use std::time::Duration;
 
 use crm_api::proto::CommitTrial;
 use crm_core::cib::{Element, Patch, Version, requests, restart};
 use crm_core::model::ownership::conflict::{self, Ban};
+use crm_core::model::ownership::{Purpose, drbd_bans};
 use crm_messaging::proto::peer::{Commit, Revision};
 
 use super::Observations;
+use super::authority::{Acceptance, Edit};
 use super::cib::replica::Chain;
 use super::cib::reunion::ban_to_lift;
 use super::commits::by_cluster;
@@ -42,6 +45,8 @@ pub struct Housekeeping {
     has_restart: bool,
     /// A conflict restricts the promotion of a clone.
     has_ban: bool,
+    /// The daemon has banned a DRBD copy that has missed writes.
+    has_stale_copy: bool,
     /// A commit of this component may be in flight until then.
     not_before: Duration,
 }
@@ -116,6 +121,9 @@ impl Housekeeping {
             next_expiry: expiries.min(),
             has_restart: !restart::pending_in(cx.document()).is_empty(),
             has_ban: conflict::bans(cx.document()).next().is_some(),
+            has_stale_copy: drbd_bans::all(cx.document())
+                .filter_map(Element::id)
+                .any(drbd_bans::is_by_daemon),
             not_before: Duration::ZERO,
         };
     }
@@ -132,6 +140,20 @@ impl Housekeeping {
         if now < self.not_before || !cx.is_coordinator() || !cx.is_in_sync() {
             return;
         }
+
+        // This comes first: until it is committed, a failover could lose data.
+        if let Some((new, note)) = stale_copies::due(cx, observations, self.has_stale_copy)
+            && let Ok(acceptance) = cx.accept(&Edit::with_purpose(Purpose::Record))
+        {
+            self.not_before = now + RETRY_INTERVAL;
+            let provisional = acceptance == Acceptance::Provisional;
+            out.raise(Event::ClusterCommit {
+                patch: Patch::between(cx.document(), &new),
+                note: Box::new(Commit { provisional, ..note }),
+            });
+            return;
+        }
+
         let overdue = self
             .unconfirmed
             .iter()

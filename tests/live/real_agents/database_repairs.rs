@@ -519,9 +519,8 @@ fn unavailable_semi_sync(pair: &Pair) -> Done {
     pair.set_maintenance(false)?;
     pair.until("node1", "crm status | grep 'would not survive.*may not enable semi_sync'")?;
     pair.until_mode("node1", "async")?;
+    pair.sql("node1", "create table shop.unprivileged (n int primary key)")?;
 
-    pair.switch_to("node2")?;
-    pair.switch_to("node1")?;
     pair.sql("node1", &format!("grant {privileges} to {accounts}"))?;
     pair.until_protected("node2")
 }

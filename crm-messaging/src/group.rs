@@ -112,7 +112,7 @@ pub enum Silence {
         length: Duration,
         /// The failure timeout.
         timeout: Duration,
-        /// Every member's release allows for a node that is excluded before the timeout has expired.
+        /// Proof that the member is off may exclude it before the timeout has expired.
         may_end_early: bool,
     },
     /// A member stays suspected, but a late report shows that its silence is shorter.

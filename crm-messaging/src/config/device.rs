@@ -1,7 +1,6 @@
 //! The section `quorum.device`, as corosync.conf(5) and corosync-qdevice(8) describe it.
 //!
-//! The first release took files with anything in here, so what is wrong leaves the device without a
-//! vote, which every status says, and does not keep the cluster from starting.
+//! An error in it leaves the device without a vote, which every status reports. It does not keep the cluster from starting.
 
 mod others;
 

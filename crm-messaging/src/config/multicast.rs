@@ -10,7 +10,7 @@ use super::syntax::Section;
 use super::{Diagnostic, Multicast};
 
 impl Reader {
-    /// The first release did not read these keys, so a wrong value does not keep the daemon from starting.
+    /// A wrong value does not keep the daemon from starting.
     pub(super) fn multicast(&mut self, root: &Section, name: &str) -> BTreeMap<usize, Multicast> {
         let before = self.errors.len();
         let hash = digest(&SHA256, name.as_bytes());

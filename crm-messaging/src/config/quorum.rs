@@ -49,8 +49,7 @@ impl Reader {
         (QuorumConfig { expected_votes, two_node, wait_for_all }, options)
     }
 
-    /// The options that change who counts. The first release knew none of them and took every
-    /// value, so a wrong value is told but does not keep the cluster from starting.
+    /// The options that change who counts. A wrong value is reported, but does not keep the cluster from starting.
     fn options(&mut self, all: &Section, nodes: &[NodeConf], sum: u32) -> QuorumOptions {
         let before = self.errors.len();
         let breaks_ties = self.flag(all, "auto_tie_breaker", false);

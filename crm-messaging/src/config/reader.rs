@@ -54,8 +54,7 @@ impl Reader {
         self.number(section, key, range).map(|ms| Duration::from_millis(u64::from(ms)))
     }
 
-    /// As [`Reader::number`] for a key that the first release did not read: it took files with any
-    /// value there, so a wrong one leaves the default in force.
+    /// As [`Reader::number`], but a wrong value leaves the default in force.
     pub(super) fn lenient(
         &mut self,
         section: &Section,
@@ -141,7 +140,7 @@ impl Reader {
         ["linknumber", "ringnumber"].into_iter().find_map(number).unwrap_or(0) as usize
     }
 
-    /// The first release knew no profiles and took every value.
+    /// A wrong value leaves the default in force.
     fn profile(&mut self, section: &Section) -> Option<Profile> {
         let setting = section.setting("profile")?;
         let before = self.errors.len();
@@ -165,7 +164,7 @@ impl Reader {
         profile
     }
 
-    /// Whether the ring may have real-time priority. The first release did not read this.
+    /// Whether the ring may have real-time priority.
     pub(super) fn realtime(&mut self, root: &Section) -> bool {
         let before = self.errors.len();
         let realtime = root.named("system").all(|system| self.flag(system, "sched_rr", true));
@@ -239,7 +238,7 @@ impl Reader {
         nodes
     }
 
-    /// The number of the node list. The first release did not read it.
+    /// The number of the node list.
     pub(super) fn list_id(&mut self, root: &Section) -> ListId {
         let before = self.errors.len();
         let mut id = ListId::default();

@@ -311,6 +311,9 @@ impl Station {
         for node in self.sessions.take_twins() {
             self.notice(node, Trouble::Twin);
         }
+        for node in self.ring.outdated_nodes() {
+            self.notice(node, Trouble::Outdated);
+        }
         for place in 0..self.peers.len() {
             let node = self.peers[place];
             if self.ring.hears_only_small(node, self.now) {

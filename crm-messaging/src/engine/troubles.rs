@@ -25,6 +25,8 @@ pub(super) enum Trouble {
     Cluster,
     /// They are of another version of the protocol.
     Version,
+    /// Its release is too old for a common ring.
+    Outdated,
     /// Its small packets arrive, and no large ones.
     Size,
     /// Two machines use its number.

@@ -21,7 +21,7 @@ pub struct Quality {
     pub round_trip: Option<Duration>,
     /// Questions whose answer has come or is overdue, since the start.
     pub asked: u64,
-    /// Those without one. A peer of an older release answers none.
+    /// Those without one.
     pub lost: u64,
 }
 

@@ -6,8 +6,11 @@
 //! ```
 //!
 //! The counter alone would give every packet of a session its own nonce, but a virtual machine that is restored from
-//! a snapshot counts the same numbers again. So the nonce also has a *salt* of 48 random bits. The first release knows
-//! no salt. Sessions of later ones end in a fixed mark, and in a salted packet the salt stands in the place of that.
+//! a snapshot counts the same numbers again. So the nonce also has a *salt* of 48 random bits. A session ends in a fixed
+//! mark, and in a salted packet the salt takes the place of that mark.
+//!
+//! The oldest nodes have no mark, and cannot read a salted packet. The handshake with them is unsalted, so that the ring
+//! gets their probes and can report them as outdated.
 
 use ring::aead::Nonce;
 

@@ -63,7 +63,7 @@ pub struct Status {
     /// Its public key, after [`Step::Offer`].
     #[prost(bytes = "vec", tag = "4")]
     pub offer: Vec<u8>,
-    /// [`AuthKey::id`] of the key in the key file. It is empty if that cannot be read, and from older releases.
+    /// [`AuthKey::id`] of the key in the key file. It is empty if that cannot be read.
     #[prost(bytes = "vec", tag = "5")]
     pub file_key_id: Vec<u8>,
 }

@@ -116,8 +116,6 @@ pub struct Sessions {
     key: LessSafeKey,
     counter: u64,
     salt: Salt,
-    /// A peer is of a release that knows no salt.
-    among_older: bool,
     /// When the next peer that is not known yet is to be asked.
     next_ask: Option<Time>,
     random: Random,
@@ -161,7 +159,6 @@ impl Sessions {
             key,
             counter: 0,
             salt: Salt::default(),
-            among_older: false,
             next_ask: None,
             random,
             peers: BTreeMap::new(),
@@ -214,8 +211,6 @@ impl Sessions {
 
     /// Works out what would otherwise be asked of all peers for every packet.
     fn survey_peers(&mut self) {
-        let mut accepted = self.peers.values().filter_map(|peer| peer.accepted.as_ref());
-        self.among_older = accepted.any(|session| !session.id.takes_salt());
         let unknown = self.peers.values().filter(|peer| peer.accepted.is_none());
         self.next_ask = unknown.map(|peer| peer.ask_at).min();
     }
@@ -239,18 +234,18 @@ impl Sessions {
 
     /// Appends a sealed packet of the ring to `out`; see [`Sessions::draw_salt`].
     pub fn seal(&mut self, to: Option<NodeId>, body: &[u8], out: &mut Vec<u8>) {
-        self.seal_kind(Kind::Data, to, !self.among_older, body, out);
+        self.seal_kind(Kind::Data, to, true, body, out);
     }
 
     /// A sealed packet that says on which links a peer is heard.
     pub fn seal_links(&mut self, to: NodeId, links: u8) -> Vec<u8> {
-        self.single(Kind::Links, Some(to), !self.among_older, &[links])
+        self.single(Kind::Links, Some(to), true, &[links])
     }
 
     /// A sealed question, or the answer to one.
     pub fn seal_echo(&mut self, to: NodeId, answer: bool, number: u32) -> Vec<u8> {
         let [a, b, c, d] = number.to_le_bytes();
-        self.single(Kind::Echo, Some(to), !self.among_older, &[u8::from(answer), a, b, c, d])
+        self.single(Kind::Echo, Some(to), true, &[u8::from(answer), a, b, c, d])
     }
 
     /// A sealed packet that says whose multicast packets arrive here.
@@ -290,7 +285,7 @@ impl Sessions {
         out: &mut Vec<u8>,
     ) {
         self.counter += 1;
-        let salt = (salted && self.id.takes_salt()).then_some(self.salt);
+        let salt = salted.then_some(self.salt);
         let header =
             Header { kind, from: self.me, to, session: self.id, salt, counter: self.counter };
         let start = out.len();
@@ -459,7 +454,6 @@ impl Sessions {
             })
             .collect();
         for node in due {
-            // An older release drops this. It is asked in its own form as soon as it says anything.
             self.hello(node, true, true, None);
         }
         self.survey_peers();

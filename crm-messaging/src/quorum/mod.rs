@@ -14,15 +14,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use electorate::{ChoiceId, Electorate, Electorates};
-pub use register::{Claim, DeviceVotes, Partition, Register, Told};
+pub use register::{Claim, DeviceVotes, Partition, Register};
 
 use crate::group::{ListId, NodeId};
 
 /// Added to [`Ballot::votes`] by a member whose register lets this view act although it may be no
 /// majority of the node list.
 ///
-/// Releases without registers read this and the next three as very many votes, there or missing, and
-/// come to the same verdict. Their weights hold for 40 nodes; where there are more nobody objects.
+/// [`count`] reads this and the next three as very many votes, present or missing.
+/// Their weights hold for 40 nodes; where there are more nobody objects.
 const ASSENT: u32 = 1 << 20;
 /// Added there by a member that has the word of a quorum device without which this view may not act.
 const CLAIM: u32 = 42 * ASSENT;

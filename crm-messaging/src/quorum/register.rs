@@ -28,7 +28,7 @@ use super::{
 };
 use crate::group::{Departure, ListId, NodeId, RingId, View};
 use crate::invariant;
-use crate::totem::{Incarnation, Time};
+use crate::totem::Time;
 
 /// The view this node is in.
 #[derive(Clone, Debug)]
@@ -37,17 +37,6 @@ struct Current {
     members: BTreeSet<NodeId>,
     quorate: bool,
     since: Time,
-}
-
-/// Something another node has said about its register.
-#[derive(Clone, Debug)]
-pub struct Told<'a> {
-    /// Who.
-    pub from: NodeId,
-    /// Which start of it.
-    pub start: Incarnation,
-    /// What: [`Register::statement`] there. Empty if it knows no registers.
-    pub statement: &'a [u8],
 }
 
 /// See the module.
@@ -73,8 +62,10 @@ pub struct Register {
     view: Option<Current>,
     /// Another electorate came into force since that view was formed.
     news: bool,
-    /// Which start of the others has a register, and what is on its disk.
-    others: BTreeMap<NodeId, (Incarnation, Electorates)>,
+    /// Outdated nodes could have quorum without this one.
+    yields: bool,
+    /// What is on the disks of the others.
+    others: BTreeMap<NodeId, Electorates>,
     /// Who left cleanly and did not come back.
     left: BTreeSet<NodeId>,
     device: device::Device,
@@ -121,6 +112,7 @@ impl Register {
             off: BTreeSet::new(),
             view: None,
             news: false,
+            yields: false,
             others: BTreeMap::new(),
             left: BTreeSet::new(),
             device: device::Device::default(),
@@ -156,7 +148,7 @@ impl Register {
         // A removed node ends when it hears this. If nobody else knew yet, the others would go on
         // waiting for its vote.
         let others = self.others.iter().filter(|(node, _)| self.listed.contains_key(node));
-        own.min(others.map(|(_, (_, known))| list(known)).max().unwrap_or_default())
+        own.min(others.map(|(_, known)| list(known)).max().unwrap_or_default())
     }
 
     /// Everybody who has a vote by some electorate that may be in force.
@@ -190,6 +182,21 @@ impl Register {
         (self.seen_all, self.news) = (true, true);
     }
 
+    /// Sets the running nodes that are too old for a common ring. They may know neither electorates nor the quorum
+    /// device, so this node forbids every view while they could win the plain node list.
+    pub fn set_outdated_nodes(&mut self, nodes: &BTreeSet<NodeId>) {
+        let plain = || Electorate { device: 0, ..self.node_list() };
+        let yields = !nodes.is_empty() && plain().is_won_by(nodes, false);
+
+        self.news |= yields != self.yields;
+        self.yields = yields;
+    }
+
+    /// Whether this node forbids every view; see [`Register::set_outdated_nodes`].
+    pub fn yields_to_outdated_nodes(&self) -> bool {
+        self.yields
+    }
+
     /// Whether these nodes win an electorate, or lack only voters that are confirmed as off.
     fn wins(&self, electorate: &Electorate, members: &BTreeSet<NodeId>, claimed: bool) -> bool {
         let is_accounted_for = |node| members.contains(node) || self.off.contains(node);
@@ -213,7 +220,7 @@ impl Register {
             return Ballot { votes: 0, config, seen_all: self.seen_all };
         }
         let needs_assent = !self.off.is_empty() && self.allows(members, false);
-        if self.is_plain() && !self.has_device() && !needs_assent {
+        if self.is_plain() && !self.has_device() && !needs_assent && !self.yields {
             return Ballot { votes, config, seen_all: self.seen_all };
         }
         let ready = self.seen_all || !config.wait_for_all;
@@ -245,7 +252,7 @@ impl Register {
             e.either && members.len() == 1 && e.list > self.list && !self.config.two_node
         };
         let wins = |e: Cow<'_, Electorate>| self.wins(&e, members, claimed) && !is_premature(&e);
-        !self.is_new() && self.may_be_in_force().all(wins)
+        !self.is_new() && !self.yields && self.may_be_in_force().all(wins)
     }
 
     fn may_be_in_force(&self) -> impl Iterator<Item = Cow<'_, Electorate>> {
@@ -271,7 +278,7 @@ impl Register {
     fn all_are_new(&self) -> bool {
         let mut others = self.listed.keys().filter(|node| **node != self.me);
         let knows_nothing = |node: &NodeId| {
-            self.others.get(node).is_some_and(|(_, known)| *known == Electorates::default())
+            self.others.get(node).is_some_and(|known| *known == Electorates::default())
         };
         let listed = self.listed.contains_key(&self.me);
         let is_new = self.is_new() && self.known == Electorates::default();
@@ -326,21 +333,20 @@ impl Register {
     /// Another node has spoken. `working`: the ring in which this node works, and in which it has
     /// not begun to agree on another one. Only there it takes part in a choice, since its ballot for
     /// another view would not know of it.
-    pub fn told(&mut self, told: &Told<'_>, working: Option<RingId>) {
+    pub fn told(&mut self, from: NodeId, statement: &[u8], working: Option<RingId>) {
         // Most probes say nothing about it.
-        let Ok(statement) = std::str::from_utf8(told.statement) else { return };
+        let Ok(statement) = std::str::from_utf8(statement) else { return };
         if statement.is_empty() {
             return;
         }
-        let Ok(theirs) = self.told_claim(told.from, statement).parse() else { return };
+        let Ok(theirs) = self.told_claim(from, statement).parse() else { return };
         let theirs: Electorates = theirs;
         if let Some(newer) = theirs.in_force.as_ref().filter(|e| self.is_news(e.id)) {
             self.enforce(newer.clone());
         }
         if let Some(view) = self.view.clone().filter(|v| v.quorate && working == Some(v.ring)) {
             for choice in &theirs.chosen {
-                let made_here =
-                    choice.id.ring == view.ring && view.ring.representative == told.from;
+                let made_here = choice.id.ring == view.ring && view.ring.representative == from;
                 let known = self.known.chosen.iter().any(|e| e.id == choice.id);
                 // A voter must have the node list first: the nodes that could send it later may be leaving.
                 let has_list = choice.list <= self.list || !choice.voters.contains_key(&self.me);
@@ -349,7 +355,7 @@ impl Register {
                 }
             }
         }
-        self.others.insert(told.from, (told.start, theirs));
+        self.others.insert(from, theirs);
         self.settle();
     }
 
@@ -393,10 +399,7 @@ impl Register {
     /// The latest choice that all who made it keep on disk is in force.
     fn settle(&mut self) {
         let keeps = |node: &NodeId, id: ChoiceId| {
-            let kept = match self.others.get(node) {
-                _ if *node == self.me => Some(&self.on_disk),
-                other => other.map(|(_, electorates)| electorates),
-            };
+            let kept = if *node == self.me { Some(&self.on_disk) } else { self.others.get(node) };
             kept.is_some_and(|kept| kept.all().any(|e| e.id == id))
         };
         let everywhere = |e: &&Electorate| e.chosen_by.iter().all(|node| keeps(node, e.id));
@@ -406,13 +409,8 @@ impl Register {
     }
 
     /// The lowest member of a quorate ring makes a choice when the options ask for one. `working`
-    /// as in [`Register::told`]; `starts` are those of the members.
-    pub fn tick(
-        &mut self,
-        working: Option<RingId>,
-        starts: &BTreeMap<NodeId, Incarnation>,
-        now: Time,
-    ) {
+    /// as in [`Register::told`].
+    pub fn tick(&mut self, working: Option<RingId>, now: Time) {
         self.watch_claims(now);
         if self.all_are_new() {
             self.enforce(self.node_list());
@@ -421,27 +419,13 @@ impl Register {
             return;
         };
         let undecided = self.known.chosen.iter().any(|e| e.id.ring == view.ring);
-        // A member without a register would not ask for the new electorate.
-        let shared = || self.is_shared_by(&view.members, starts);
-        if view.ring.representative != self.me || undecided || !shared() {
+        if view.ring.representative != self.me || undecided {
             return;
         }
         let wanted = self.wanted(&view, now);
         if !self.known.chosen.is_empty() || !wanted.says_the_same(&self.latest()) {
             self.choose(wanted, &view.members);
         }
-    }
-
-    /// Whether all these members, in these starts, have a register. The first release has none.
-    pub fn is_shared_by(
-        &self,
-        members: &BTreeSet<NodeId>,
-        starts: &BTreeMap<NodeId, Incarnation>,
-    ) -> bool {
-        members.iter().all(|node| {
-            let known = self.others.get(node).map(|(start, _)| start);
-            *node == self.me || known.is_some() && known == starts.get(node)
-        })
     }
 
     /// The electorate that the options ask for in this view.

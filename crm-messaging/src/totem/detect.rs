@@ -75,8 +75,6 @@ struct Peer {
     gone: bool,
     /// It was said to be off, and has not been heard since.
     declared_dead: bool,
-    /// The level of its release, once a full-size probe has arrived.
-    level: Option<u8>,
 }
 
 /// What the ring tells about this node's own place.
@@ -101,8 +99,8 @@ pub struct Standing {
     pub open_below: u64,
     /// For each node those that it leaves out, though it may only be early in missing them.
     pub doubts: Vec<NodeSet>,
-    /// For each node those that it will not be with in the ring to come.
-    pub refusals: Vec<NodeSet>,
+    /// The nodes that this one will not be with in the ring to come.
+    pub unwilling: NodeSet,
 }
 
 /// What this node knows about the reachability of all.
@@ -234,7 +232,6 @@ impl Detector {
         }
         if probe.padding > 0 {
             peer.heard_full = Some(now);
-            peer.level = Some(probe.level);
         }
         peer.refused_by = refused_by;
         if common.is_none_or(|ring| probe.ring.seq >= ring.seq) {
@@ -347,11 +344,6 @@ impl Detector {
     /// Whether a node has announced that it leaves.
     pub fn has_left(&self, place: usize) -> bool {
         self.peers[place].gone
-    }
-
-    /// Whether a node is known to run release 0.2 or an earlier one.
-    pub fn is_older(&self, node: NodeId) -> bool {
-        self.peer(node).is_some_and(|peer| peer.level == Some(0))
     }
 
     /// When any other node of `among` last heard `node`, but not before `since` or the node's start.
@@ -604,7 +596,7 @@ impl Detector {
         let beginners: NodeSet = own.restarted.iter().filter(begins).collect();
         let linked = |a: usize, b: usize| {
             let pair = NodeSet::one(a).with(b);
-            if own.refusals[a].contains(b) || own.refusals[b].contains(a) {
+            if pair.contains(self.me) && !(pair.without(self.me) & own.unwilling).is_empty() {
                 false
             } else if pair.within(fellows) {
                 let doubted = own.doubts[a].contains(b) || own.doubts[b].contains(a);

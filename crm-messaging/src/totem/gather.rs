@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::choice::Outlook;
 use super::nodeset::{Moves, NodeSet};
 use super::recovery::Forming;
 use super::ring::{Ring, State};
@@ -27,7 +26,6 @@ const SILENCE: Duration = Duration::from_millis(400);
 /// The state of a node that has left its ring.
 #[derive(Debug)]
 pub(super) struct Gather {
-    since: Time,
     /// With whom it does not come to an agreement.
     unwilling: NodeSet,
 }
@@ -36,8 +34,6 @@ pub(super) struct Gather {
 #[derive(Debug)]
 pub(super) struct Choice {
     members: NodeSet,
-    /// Whom it names as left out.
-    failed: NodeSet,
     pub(super) resend_at: Time,
     /// When the wait for the others ends.
     pub(super) deadline: Time,
@@ -66,8 +62,6 @@ pub(super) struct Opinion {
     chosen: NodeSet,
     /// It has also chosen somebody who is not listed here.
     others: bool,
-    /// Whom it considers and will not have.
-    failed: NodeSet,
     ring_seq: u64,
 }
 
@@ -75,7 +69,6 @@ impl Opinion {
     /// The node list has changed.
     pub(super) fn relist(&mut self, moves: &Moves) {
         self.chosen = moves.set(self.chosen);
-        self.failed = moves.set(self.failed);
     }
 
     /// What was said until now counts no longer.
@@ -112,16 +105,13 @@ impl Ring {
         self.merge_since = None;
         self.choice = None;
         self.patient_until = patient_until;
-        self.state = State::Gather(Gather { since: now, unwilling });
+        self.state = State::Gather(Gather { unwilling });
         self.choose_again(now);
     }
 
     /// Gathering, chooses by what is known now.
     pub(super) fn choose_again(&mut self, now: Time) {
-        let (next, failed) = self.merged(now).unwrap_or_else(|| {
-            let next = self.outlook(now).0.choose();
-            (next, self.roster.all() - next)
-        });
+        let next = self.outlook(now).0.choose();
         let over = self.is_over(next, now);
         if over || (self.quorate && !self.would_be_quorate(next)) {
             if !over && self.waits_for_device(next, now) {
@@ -131,12 +121,12 @@ impl Ring {
             let me = NodeSet::one(self.me);
             // Others who would have this node need not hear of it.
             let quietly = over && self.choice.is_some();
-            self.settle_on(me, self.roster.all() - me, quietly, now);
+            self.settle_on(me, quietly, now);
             if quietly && self.working().is_some() {
                 self.judge(now);
             }
         } else {
-            self.choose(next, failed, now);
+            self.choose(next, now);
         }
     }
 
@@ -148,7 +138,7 @@ impl Ring {
         }
         let fellows = self.roster.set(&self.circle.members);
         let moved = self.detector.moved(self.circle.id, fellows);
-        let near = match self.takeover() {
+        let near = match self.takeover {
             Takeover::AfterExclusion => self.audible(now),
             // As in a ring that works, a member counts until its timeout expires, which removes it from `next`.
             Takeover::AfterTimeout | Takeover::AfterFencing => {
@@ -164,64 +154,21 @@ impl Ring {
         self.detector.near(SILENCE.min(self.config.timing.dead_after * 3 / 4), now)
     }
 
-    /// The opinions of older versions that gather and would have this node: whom they consider,
-    /// and whom they will not have.
-    fn elders(&self, now: Time) -> Option<(NodeSet, NodeSet)> {
-        let life = self.opinion_life();
-        let gathers = |opinion: &&Opinion| {
-            opinion.stance == Stance::Merges
-                && opinion.is_fresh(life, now)
-                && opinion.chosen.contains(self.me)
-        };
-        let sets = self.opinions.iter().filter(gathers).map(|o| (o.chosen | o.failed, o.failed));
-        sets.reduce(|a, b| (a.0 | b.0, a.1 | b.1))
-    }
-
-    /// Older versions never take back whom they have left out in a gathering, and leave out whom
-    /// anybody leaves out. Who gathers with them has to do the same, or they find no agreement.
-    fn merged(&self, now: Time) -> Option<(NodeSet, NodeSet)> {
-        let State::Gather(gather) = &self.state else { return None };
-        let (considered, failed) = self.elders(now)?;
-        let fellows = self.roster.set(&self.circle.members);
-        let since = |node: usize| if fellows.contains(node) { self.since } else { gather.since };
-        let all = considered | fellows;
-        let sound = self.detector.sound(all, since, &self.doubts(now), now);
-        let apart = |node: &usize| {
-            *node != self.me && self.detector.apart(self.me, *node, since(*node), false, now)
-        };
-        let apart: NodeSet = all.iter().filter(apart).collect();
-        let refuses = |node: &usize| self.refusals(now)[*node].contains(self.me);
-        let refusing: NodeSet = all.iter().filter(refuses).collect();
-        let failed = failed | (all - sound) | apart | refusing | gather.unwilling;
-        let failed = failed.without(self.me);
-        Some(((all - failed).with(self.me), failed & all))
-    }
-
-    /// While older versions gather, what they want if that is sound; nothing may be said against
-    /// it, since they would not forget that.
-    pub(super) fn invited_by_elders(&self, outlook: &Outlook, now: Time) -> Option<NodeSet> {
-        let (considered, failed) = self.elders(now)?;
-        let fellows = self.roster.set(&self.circle.members);
-        let next = (considered - failed) | fellows;
-        let sound = next.iter().all(|node| next.without(node).within(outlook.links[node]));
-        Some(if sound { next } else { fellows })
-    }
-
     /// Chooses these nodes as the next ring.
-    pub(super) fn choose(&mut self, members: NodeSet, failed: NodeSet, now: Time) {
-        self.settle_on(members, failed, false, now);
+    pub(super) fn choose(&mut self, members: NodeSet, now: Time) {
+        self.settle_on(members, false, now);
     }
 
-    fn settle_on(&mut self, members: NodeSet, failed: NodeSet, quietly: bool, now: Time) {
+    fn settle_on(&mut self, members: NodeSet, quietly: bool, now: Time) {
         if !invariant!(members.contains(self.me), "this node has chosen a ring without itself") {
             return self.fail();
         }
-        let same = |choice: &Choice| choice.members == members && choice.failed == failed;
+        let same = |choice: &Choice| choice.members == members;
         if !self.choice.as_ref().is_some_and(same) {
             let deadline = now + self.config.timing.consensus;
             let resend_at = now + self.config.timing.join;
             let awaits = Awaited::Agreement;
-            self.choice = Some(Choice { members, failed, resend_at, deadline, awaits });
+            self.choice = Some(Choice { members, resend_at, deadline, awaits });
             if !quietly {
                 self.attempt += 1;
                 self.say_choice(now);
@@ -240,10 +187,9 @@ impl Ring {
 
     fn say_choice(&mut self, now: Time) {
         let stays = self.roster.set(&self.circle.members);
-        let others = self.roster.all() - stays;
-        let (chosen, failed) = self.choice.as_mut().map_or((stays, others), |choice| {
+        let chosen = self.choice.as_mut().map_or(stays, |choice| {
             choice.resend_at = now + self.config.timing.join;
-            (choice.members, choice.failed)
+            choice.members
         });
         let works = matches!(self.state, State::Operational);
         let join = Join {
@@ -251,8 +197,8 @@ impl Ring {
             stance: if works { Stance::Proposes } else { Stance::Gathers },
             ring_seq: self.max_ring,
             leaving: false,
-            procs: self.roster.nodes(chosen | failed),
-            failed: self.roster.nodes(failed),
+            procs: self.roster.nodes(self.roster.all()),
+            failed: self.roster.nodes(self.roster.all() - chosen),
         };
         self.send(Target::All, &Packet::Join(join));
     }
@@ -297,7 +243,6 @@ impl Ring {
             stance: join.stance,
             chosen,
             others: chosen.iter().count() != active.len(),
-            failed: self.roster.set(&join.failed),
             ring_seq: join.ring_seq,
         };
         if join.leaving {
@@ -373,19 +318,12 @@ impl Ring {
         self.opinions.iter().map(doubts).collect()
     }
 
-    /// For each node those with whom it will not be in the next ring, whatever they hear.
-    pub(super) fn refusals(&self, now: Time) -> Vec<NodeSet> {
-        let life = self.opinion_life();
-        let refuses = |opinion: &Opinion| {
-            // Older versions do not change their mind while they gather.
-            let final_word = opinion.stance == Stance::Merges && opinion.is_fresh(life, now);
-            if final_word { opinion.failed } else { NodeSet::default() }
-        };
-        let mut refusals: Vec<NodeSet> = self.opinions.iter().map(refuses).collect();
-        if let State::Gather(gather) = &self.state {
-            refusals[self.me] = gather.unwilling;
+    /// The nodes with which this one will not be in the next ring, whatever they hear.
+    pub(super) fn unwilling(&self) -> NodeSet {
+        match &self.state {
+            State::Gather(gather) => gather.unwilling,
+            State::Operational | State::Commit(_) | State::Recovery(_) => NodeSet::default(),
         }
-        refusals
     }
 
     /// A ring is installed: what its members said before is settled.
@@ -498,8 +436,7 @@ impl Ring {
         let entries = nodes.iter().map(|node| CommitEntry { node: *node, filled: None });
         let mut commit = Commit { ring, hop: 0, entries: entries.collect() };
         self.fill(&mut commit);
-        let known = |node: usize| self.opinions[node].stance != Stance::Merges;
-        self.in_parts = others.iter().all(known) && self.is_large(&commit);
+        self.in_parts = self.is_large(&commit);
         if nodes.len() == 1 {
             self.recover(commit, now);
         } else {

@@ -12,7 +12,6 @@ use super::ring::{Ring, State};
 use super::types::{Incarnation, Target, Time};
 use super::wire::{LEVEL, Packet, Probe};
 use crate::group::{NodeId, RingId};
-use crate::quorum::Told;
 
 /// Between two probes of full size.
 const SMALL_PROBES: u32 = 3;
@@ -83,14 +82,14 @@ impl Ring {
         now: Time,
     ) {
         let common = self.is_fellow(from, incarnation).then_some(self.circle.id);
+        self.check_level(from, probe, now);
         self.detector.report(from, probe, common, now);
         if common == Some(probe.ring) && probe.members.len() < self.circle.members.len() {
             // A probe omits the members that its sender knows to have restarted.
             let is_omitted = |node: &&NodeId| !probe.members.contains(node);
             self.replaced.extend(self.circle.members.iter().filter(is_omitted));
         }
-        let told = Told { from, start: incarnation, statement: &probe.statement };
-        self.register.told(&told, self.working());
+        self.register.told(from, &probe.statement, self.working());
         self.known_ring = self.known_ring.max(probe.ring.seq);
         let soon = now + self.probe_interval(now) / 2;
         if common.is_some() && self.working().is_some() && self.next_probe <= soon {
@@ -129,7 +128,7 @@ impl Ring {
             impatient: matches!(self.state, State::Gather(_)) && now >= self.patient_until,
             open_below: if open { stored } else { 0 },
             doubts: self.doubts(now),
-            refusals: self.refusals(now),
+            unwilling: self.unwilling(),
         }
     }
 
@@ -174,8 +173,7 @@ impl Ring {
             State::Operational => {
                 let (outlook, whole) = self.outlook(now);
                 if whole {
-                    let invited = self.invited_by_elders(&outlook, now);
-                    self.consider(invited.unwrap_or_else(|| outlook.choose()), now);
+                    self.consider(outlook.choose(), now);
                 } else {
                     self.gather(now);
                 }
@@ -202,7 +200,7 @@ impl Ring {
         let waited = now.since(since) >= self.config.timing.settle * 2;
         let all = next == self.roster.all();
         if waited || all || self.choice.is_some() || self.is_invited(next, now) {
-            self.choose(next, self.roster.all() - next, now);
+            self.choose(next, now);
         }
     }
 

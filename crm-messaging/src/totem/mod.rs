@@ -15,6 +15,7 @@ mod detect;
 mod gather;
 mod membership;
 mod nodeset;
+mod outdated;
 mod pack;
 mod parts;
 mod pauses;

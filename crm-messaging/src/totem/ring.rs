@@ -122,13 +122,13 @@ pub struct Ring {
     reserving: u64,
     /// Who counts for quorum.
     pub(super) register: Register,
-    /// As set by the layer above; see [`Ring::takeover`].
-    takeover: Takeover,
+    /// As set by the layer above; see [`Ring::set_takeover`].
+    pub(super) takeover: Takeover,
     pub(super) congested: bool,
     /// Other times were taken: when they alone hold.
     pub(super) changing: Option<(Time, Timing)>,
-    /// The times by which nodes are judged, but for older members.
-    judged_by: Timing,
+    /// When each outdated node last sent a full-size probe.
+    pub(super) outdated: BTreeMap<NodeId, Time>,
     pub(super) next_probe: Time,
     /// From then on probes come more seldom, unless something is amiss meanwhile.
     pub(super) calm_from: Time,
@@ -200,7 +200,7 @@ impl Ring {
             takeover: Takeover::default(),
             congested: false,
             changing: None,
-            judged_by: config.timing,
+            outdated: BTreeMap::new(),
             next_probe: now,
             calm_from: now,
             small_probes: 0,
@@ -369,12 +369,6 @@ impl Ring {
         self.takeover = takeover;
     }
 
-    /// What the other nodes wait for. Releases up to 0.2 count from their view, and may join at any time.
-    pub(super) fn takeover(&self) -> Takeover {
-        let has_older = self.config.nodes.keys().any(|node| self.detector.is_older(*node));
-        if has_older { Takeover::AfterExclusion } else { self.takeover }
-    }
-
     /// This process did not run for so long, which `now` leaves out. `true`: what has come in
     /// meanwhile is out of date and must not be handed over.
     pub fn resumed(&mut self, pause: Duration, now: Time) -> bool {
@@ -391,7 +385,7 @@ impl Ring {
         }
         if pause >= dead_after {
             // The others have excluded this node, or have been paused too.
-            if self.takeover() == Takeover::AfterFencing {
+            if self.takeover == Takeover::AfterFencing {
                 // In the first case their next probe shows it. In the second, they may resume a little later.
                 self.detector.restart_timeouts(now);
             } else {
@@ -418,35 +412,13 @@ impl Ring {
     /// Takes other times while the ring goes on. The other nodes are to take the same within
     /// [`CHANGE`]: for so long both the old and the new times are kept to.
     pub fn set_timing(&mut self, timing: Timing, now: Time) {
-        let old = Timing { probe: self.config.timing.probe, ..self.judged_by };
+        let old = self.config.timing;
         let probe = old.probe.max(timing.probe);
-        let between = old.until_all_have(&timing);
+        self.config.timing = old.until_all_have(&timing);
         // The others may go on probing as seldom as before.
-        self.config.timing.probe = between.probe;
-        self.judge_by(Timing { probe, ..between });
+        self.detector.set_timing(Timing { probe, ..self.config.timing });
         self.changing = Some((now + CHANGE, timing));
         self.be_alert(now);
-    }
-
-    /// Judges by these times, or by those of an older release while one of its nodes is a member:
-    /// who is cut off must stop to act when the others think so, not later.
-    fn judge_by(&mut self, timing: Timing) {
-        self.judged_by = timing;
-        let older = self.older_members();
-        let timing = if older.is_empty() {
-            timing
-        } else if self.register.is_shared_by(&older, &self.incarnations) {
-            timing.limited_to(timing.dead_after_among_0_2)
-        } else {
-            timing.limited_to(timing.dead_after_among_older)
-        };
-        self.detector.set_timing(timing);
-        self.config.timing = Timing { probe: self.config.timing.probe, ..timing };
-    }
-
-    /// The members that run release 0.2 or an earlier one.
-    pub(super) fn older_members(&self) -> BTreeSet<NodeId> {
-        self.circle.members.iter().copied().filter(|node| self.detector.is_older(*node)).collect()
     }
 
     /// The times in force.
@@ -515,14 +487,14 @@ impl Ring {
             return;
         }
         if let Some((_, timing)) = self.changing.take_if(|(at, _)| now >= *at) {
-            self.config.timing.probe = timing.probe;
-            self.judge_by(timing);
+            self.config.timing = timing;
+            self.detector.set_timing(timing);
         }
         if now >= self.next_probe {
             self.plan_next_probe(now);
             self.follow_list(now);
-            self.register.tick(self.working(), &self.incarnations, now);
-            self.judge_by(self.judged_by);
+            self.register.tick(self.working(), now);
+            self.review_outdated_nodes(now);
             if self.working().is_some() && self.register.wants_another_vote() {
                 self.gather(now);
             }

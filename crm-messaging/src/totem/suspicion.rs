@@ -28,8 +28,12 @@ impl Ring {
                 Some(suspect) => suspect.review(node, last, &self.config.timing, now),
                 None if now.since(last) >= suspect_after => {
                     self.suspects.insert(node, Suspect::new(last));
-                    let may_end_early = self.older_members().is_empty();
-                    Some(Silence::Began { node, length: now.since(last), timeout, may_end_early })
+                    Some(Silence::Began {
+                        node,
+                        length: now.since(last),
+                        timeout,
+                        may_end_early: true,
+                    })
                 }
                 None => None,
             };

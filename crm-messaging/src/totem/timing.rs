@@ -11,8 +11,8 @@ const LONGEST_PROBE: Duration = Duration::from_millis(50);
 /// The default failure timeout. An interruption of 3 s causes a silence of up to 3.15 s, because it begins and ends
 /// between two probes; after a loss of carrier, address resolution can make that 3.25 s.
 const DEFAULT_TIMEOUT: Duration = Duration::from_millis(3300);
-/// The default `token` of releases up to 0.2, which declare a node failed after 0.6 of it.
-const OLD_TOKEN: Duration = Duration::from_secs(1);
+/// By default, the times that are not failure timeouts are scaled from this `token`.
+const DEFAULT_SCALE: Duration = Duration::from_secs(1);
 /// A member that is silent for this long is suspected.
 const SUSPECT_AFTER: Duration = Duration::from_millis(500);
 
@@ -26,11 +26,6 @@ pub struct Timing {
     pub dead_after: Duration,
     /// The same if its host answers that nothing listens there.
     pub refused_after: Duration,
-    /// The same while a node of the first release is in the ring. That gives up after 0.6 of the
-    /// written `token`, and who is cut off must know it as soon as the others do.
-    pub dead_after_among_older: Duration,
-    /// The same while a node of release 0.2 is in the ring, whose default is shorter.
-    pub dead_after_among_0_2: Duration,
     /// What some hear and others do not is judged this much later, so that all have the facts.
     pub settle: Duration,
     /// Without a token for this long the ring is given up, whoever is heard.
@@ -57,7 +52,13 @@ impl Timing {
     fn by_default(extra: Duration) -> Timing {
         let Timing { dead_after, refused_after, token, consensus, .. } =
             Timing::tolerating(DEFAULT_TIMEOUT + extra);
-        Timing { dead_after, refused_after, token, consensus, ..Timing::scaled(OLD_TOKEN + extra) }
+        Timing {
+            dead_after,
+            refused_after,
+            token,
+            consensus,
+            ..Timing::scaled(DEFAULT_SCALE + extra)
+        }
     }
 
     /// The times of a profile.
@@ -75,7 +76,6 @@ impl Timing {
         Timing {
             dead_after: silence,
             refused_after: silence,
-            dead_after_among_0_2: silence,
             token: silence * 5 / 3,
             consensus: silence * 2,
             ..Timing::scaled(silence)
@@ -92,8 +92,6 @@ impl Timing {
             probe: (token / 20).clamp(Duration::from_millis(5), LONGEST_PROBE),
             dead_after: token * 3 / 5,
             refused_after: token / 5,
-            dead_after_among_older: token * 3 / 5,
-            dead_after_among_0_2: token * 3 / 5,
             settle: token * 3 / 20,
             token,
             retransmit: bounded(token / 50, 5, 100),
@@ -106,19 +104,6 @@ impl Timing {
     /// The silence after which a member is suspected.
     pub fn suspect_after(&self) -> Duration {
         SUSPECT_AFTER.min(self.dead_after * 3 / 4)
-    }
-
-    /// These times with a failure timeout of at most `limit`, which is that of an older member.
-    pub(super) fn limited_to(&self, limit: Duration) -> Timing {
-        if limit >= self.dead_after {
-            return *self;
-        }
-        Timing {
-            dead_after: limit,
-            refused_after: self.refused_after.min(limit),
-            token: limit * 5 / 3,
-            ..*self
-        }
     }
 
     /// The time between probes while all nodes are in the ring and no probe gets lost: waking up
@@ -135,8 +120,6 @@ impl Timing {
             probe: self.probe.min(others.probe),
             dead_after: self.dead_after.max(others.dead_after),
             refused_after: self.refused_after.max(others.refused_after),
-            dead_after_among_older: self.dead_after_among_older.max(others.dead_after_among_older),
-            dead_after_among_0_2: self.dead_after_among_0_2.max(others.dead_after_among_0_2),
             settle: self.settle.max(others.settle),
             token: self.token.max(others.token),
             retransmit: self.retransmit.min(others.retransmit),
@@ -156,10 +139,9 @@ impl Timing {
         let named = conf.token_coefficient.unwrap_or_default() * beyond;
         let timing = match (conf.profile, conf.token) {
             (Some(profile), _) => Timing::of_profile(profile),
-            (None, Some(token)) => Timing {
-                dead_after_among_older: (token + named) * 3 / 5,
-                ..Timing::tolerating(token + conf.token_coefficient.unwrap_or(COEFFICIENT) * beyond)
-            },
+            (None, Some(token)) => {
+                Timing::tolerating(token + conf.token_coefficient.unwrap_or(COEFFICIENT) * beyond)
+            }
             (None, None) => Timing::by_default(named),
         };
         let consensus = conf.consensus.unwrap_or(timing.consensus).max(timing.consensus);
@@ -198,29 +180,5 @@ mod tests {
         }
         assert_eq!(timing("token: 1000\nconsensus: 9000", 2).consensus.as_millis(), 9000);
         assert_eq!(timing("token: 1000\nconsensus: 1200", 2).consensus.as_millis(), 2000);
-    }
-
-    #[test]
-    fn among_older_nodes_their_times_hold() {
-        let millis = |totem| timing(totem, 4).dead_after_among_older.as_millis();
-        assert_eq!([millis("token: 3000"), millis("")], [1800, 600]);
-        assert_eq!(millis("token: 3000\ntoken_coefficient: 500"), 2400);
-    }
-
-    #[test]
-    fn among_nodes_of_release_0_2_only_the_default_is_shorter() {
-        for (totem, millis) in [
-            ("", 600),
-            ("profile: default", 600),
-            ("token_coefficient: 1000", 1200),
-            ("token: 3000", 3650),
-            ("profile: calm", 5000),
-            ("profile: fast", 168),
-        ] {
-            let own = timing(totem, 3);
-            let mixed = own.limited_to(own.dead_after_among_0_2);
-            assert_eq!(mixed.dead_after.as_millis(), millis, "{totem}");
-            assert!(mixed.suspect_after() < mixed.dead_after && mixed.dead_after < mixed.token);
-        }
     }
 }

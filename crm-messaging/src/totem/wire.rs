@@ -16,10 +16,9 @@ use crate::quorum::{Ballot, QuorumConfig};
 pub const MAX_NODES: usize = 128;
 /// The most packets that one token asks for.
 pub const MAX_MISSING: usize = 64;
-/// This bit in a join's attempt tells those who choose by facts from those who merge opinions.
+/// This bit is set in the attempt number of every join message.
 const CHOOSES: u64 = 1 << 61;
-/// The level that this release announces in its probes. From level 1 on, the default failure timeout is 3.3 s, and
-/// the status of a fence device may end it early.
+/// The level that this release announces in its probes. A node of level 0 is outdated.
 pub const LEVEL: u8 = 1;
 /// What a data packet needs beside its payload.
 pub const DATA_OVERHEAD: usize = 1 + 12 + 8 + 4 + 1 + 20;
@@ -41,8 +40,7 @@ pub enum Packet {
     Wake(RingId),
     /// From the representative: the token of this hop has arrived and rests here.
     Held(RingId, u64),
-    /// A part of a [`Packet::Commit`] that is too large for one packet; older versions do not
-    /// know it.
+    /// A part of a [`Packet::Commit`] that is too large for one packet.
     Part(Part),
 }
 
@@ -60,9 +58,8 @@ pub struct Probe {
     /// Bytes after these that make the packet as large as packets get.
     pub padding: usize,
     /// What the sender says about who counts for quorum, within the padding if it fits there.
-    /// Releases that know no [`Register`](crate::quorum::Register) send and read only padding.
     pub statement: Bytes,
-    /// The sender's [`LEVEL`], in the last byte of the padding. Releases up to 0.2 send zero there, and ignore it.
+    /// The sender's [`LEVEL`], in the last byte of the padding.
     pub level: u8,
 }
 
@@ -126,14 +123,11 @@ pub struct Data {
     pub payload: Bytes,
 }
 
-/// What the sender of a join does meanwhile, and how it comes to its opinion.
+/// What the sender of a join does meanwhile.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stance {
-    /// As older versions do: it has left its ring and merges the opinions of others into its
-    /// own, so that nobody whom it has failed comes back before it has a new ring.
-    #[default]
-    Merges,
     /// It works in its ring and proposes another one.
+    #[default]
     Proposes,
     /// It has left its ring.
     Gathers,
@@ -144,7 +138,7 @@ pub enum Stance {
 pub struct Join {
     /// Grows whenever the sender's opinion changes; below 2^60.
     pub attempt: u64,
-    /// On the wire a part of the attempt: older versions only compare that.
+    /// On the wire the lowest bit of the attempt.
     pub stance: Stance,
     /// The highest ring number the sender has seen.
     pub ring_seq: u64,
@@ -265,7 +259,6 @@ impl Packet {
             Packet::Join(join) => {
                 out.put_u8(4);
                 out.put_u64_le(match join.stance {
-                    Stance::Merges => join.attempt,
                     Stance::Proposes => CHOOSES | join.attempt << 1,
                     Stance::Gathers => CHOOSES | join.attempt << 1 | 1,
                 });
@@ -348,7 +341,7 @@ fn get_probe(input: &mut Bytes) -> Result<Probe, WireError> {
     let rest = input.split_to(input.len());
     let (padding, last) = (rest.len(), rest.last().copied());
     let statement = statement(rest);
-    // The statement of an older release may fill the padding.
+    // The statement of an outdated node may fill the padding.
     let level = last.filter(|_| statement.is_empty() || 2 + statement.len() < padding).unwrap_or(0);
     Ok(Probe { ring, operational, members, heard, padding, statement, level })
 }
@@ -412,7 +405,7 @@ fn get_token(input: &mut Bytes) -> Result<Token, WireError> {
 
 fn get_join(input: &mut Bytes) -> Result<Join, WireError> {
     let (attempt, stance) = match get_count(input)? {
-        old if old & CHOOSES == 0 => (old, Stance::Merges),
+        old if old & CHOOSES == 0 => return Err(WireError::Value),
         new if new & 1 == 0 => ((new ^ CHOOSES) >> 1, Stance::Proposes),
         new => ((new ^ CHOOSES) >> 1, Stance::Gathers),
     };

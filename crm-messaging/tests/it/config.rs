@@ -196,7 +196,7 @@ fn combinations_that_exclude_each_other_are_named() {
 }
 
 #[test]
-fn a_value_that_the_first_release_did_not_read_does_not_stop_the_cluster() {
+fn a_wrong_quorum_option_does_not_stop_the_cluster() {
     for (lines, named) in [
         ("auto_tie_breaker: perhaps", "auto_tie_breaker"),
         ("auto_tie_breaker: 1\nauto_tie_breaker_node: 9", "auto_tie_breaker_node"),

@@ -6,16 +6,15 @@ use std::time::Duration;
 
 use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_messaging::quorum::{
-    Ballot, QuorumConfig, QuorumOptions, Register, TieBreaker, Told, Verdict, count,
+    Ballot, QuorumConfig, QuorumOptions, Register, TieBreaker, Verdict, count,
 };
-use crm_messaging::totem::{Incarnation, Time};
+use crm_messaging::totem::Time;
 use crm_sim::seeds;
 
 const WINDOW: Duration = Duration::from_secs(10);
 
 struct Node {
     register: Register,
-    start: Incarnation,
     /// The highest ring number it has taken part in; the ring keeps it on disk.
     max_ring: u64,
     disk: String,
@@ -31,7 +30,6 @@ struct Cluster {
     config: QuorumConfig,
     options: QuorumOptions,
     nodes: BTreeMap<NodeId, Node>,
-    starts: u64,
     now: Duration,
 }
 
@@ -49,7 +47,7 @@ impl Cluster {
         let votes = (1..=nodes).map(|id| (NodeId(id), 1)).collect();
         let nodes_map = BTreeMap::new();
         let now = Duration::ZERO;
-        let mut cluster = Cluster { votes, config, options, nodes: nodes_map, starts: 0, now };
+        let mut cluster = Cluster { votes, config, options, nodes: nodes_map, now };
         (1..=nodes).for_each(|id| cluster.start(NodeId(id)));
         cluster
     }
@@ -62,7 +60,6 @@ impl Cluster {
     fn start(&mut self, id: NodeId) {
         let old = self.nodes.remove(&id);
         let (disk, max_ring) = old.map_or((String::new(), 0), |n| (n.disk, n.max_ring));
-        self.starts += 1;
         let register = Register::new(
             id,
             self.votes.clone(),
@@ -70,9 +67,8 @@ impl Cluster {
             self.options.clone(),
             disk.parse().ok(),
         );
-        let start = Incarnation(self.starts);
         let (writing, view) = (None, None);
-        let node = Node { register, start, max_ring, disk, writing, view, working: false };
+        let node = Node { register, max_ring, disk, writing, view, working: false };
         self.nodes.insert(id, node);
         self.form(&BTreeSet::from([id]));
     }
@@ -121,18 +117,17 @@ impl Cluster {
     }
 
     fn tell(&mut self, from: NodeId, to: NodeId) {
-        let (statement, start) = (self.nodes[&from].register.statement(), self.nodes[&from].start);
+        let statement = self.nodes[&from].register.statement();
         let node = self.nodes.get_mut(&to).unwrap();
         let working = node.view.as_ref().filter(|_| node.working).map(|v| v.ring);
-        node.register.told(&Told { from, start, statement: statement.as_bytes() }, working);
+        node.register.told(from, statement.as_bytes(), working);
     }
 
     fn tick(&mut self, id: NodeId) {
         let now = self.time();
-        let starts = self.nodes.iter().map(|(id, node)| (*id, node.start)).collect();
         let node = self.nodes.get_mut(&id).unwrap();
         let working = node.view.as_ref().filter(|_| node.working).map(|v| v.ring);
-        node.register.tick(working, &starts, now);
+        node.register.tick(working, now);
     }
 
     fn write(&mut self, id: NodeId) {
@@ -347,21 +342,6 @@ fn waiting_for_all_begins_anew_with_every_start() {
         (1..=4).for_each(|id| cluster.start(NodeId(id)));
         assert!(!cluster.form(&set(&[1, 2, 3])));
     }
-}
-
-#[test]
-fn an_older_release_in_the_view_is_never_asked_to_know_an_electorate() {
-    let mut cluster = Cluster::new(4, tie(TieBreaker::Lowest));
-    cluster.form(&cluster.all());
-    // Node 4 says nothing about registers.
-    for _ in 0..10 {
-        for from in 1..=3 {
-            cluster.tick(NodeId(from));
-            (0..2).for_each(|_| cluster.write(NodeId(from)));
-            (1..=3).filter(|to| *to != from).for_each(|to| cluster.tell(NodeId(from), NodeId(to)));
-        }
-    }
-    assert!(!cluster.form(&set(&[1, 2])));
 }
 
 /// A small generator of numbers, the same for the same seed.

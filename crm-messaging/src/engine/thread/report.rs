@@ -24,6 +24,10 @@ fn words(node: NodeId, name: &str, trouble: Trouble) -> String {
             "{name} speaks another version of the ring's protocol: install the same version of \
              crm on both nodes"
         ),
+        Trouble::Outdated => format!(
+            "{name} runs release 0.2 or older, which cannot form a cluster with this one: upgrade \
+             through release 0.5, or stop the cluster and upgrade all nodes"
+        ),
         Trouble::Twin => format!(
             "two machines claim to be {name} (node number {node}): stop one of them, or give it a number and an \
              address of its own"

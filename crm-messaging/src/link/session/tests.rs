@@ -160,16 +160,26 @@ fn a_snapshot_of_an_earlier_start_learns_it_too() {
 }
 
 #[test]
-fn packets_have_no_salt_until_the_last_older_peer_is_upgraded() {
-    let (mut a, mut older) = (node(1, "c", 1), node(2, "c", 1));
-    older.id = SessionId([7; 16]);
-    older.key = derive(&older.secrets.current, "c", older.me, &older.id).unwrap();
-    let is_salted =
-        |a: &mut Sessions| Header::read(&sealed(a, b"x"), a.tag).unwrap().salt.is_some();
-    talk(&mut a, &mut older, at(0));
-    assert!(!is_salted(&mut a));
-    talk(&mut a, &mut node(2, "c", 1), at(100));
-    assert!(is_salted(&mut a));
+fn a_peer_that_knows_no_salt_can_prove_itself_and_is_heard() {
+    let (mut a, mut outdated) = (node(1, "c", 1), node(2, "c", 1));
+    outdated.id = SessionId([7; 16]);
+    outdated.key = derive(&outdated.secrets.current, "c", outdated.me, &outdated.id).unwrap();
+    let unsalted = |from: &mut Sessions, kind, body: &[u8]| {
+        let mut packet = Vec::new();
+        from.seal_kind(kind, None, false, body, &mut packet);
+        packet
+    };
+
+    let mut first = unsalted(&mut outdated, Kind::Data, b"x");
+    assert_eq!(a.open(&mut first, at(0)), Err(Reject::Replayed));
+    let (_, challenge) = a.take_hellos().remove(0);
+    assert_eq!(Header::read(&challenge, a.tag).unwrap().salt, None);
+
+    let answer = [[0, 1].as_slice(), &[0; NONCE], &a.peers[&outdated.me].challenge].concat();
+    assert_eq!(a.open(&mut unsalted(&mut outdated, Kind::Hello, &answer), at(1)), Ok(None));
+    let mut second = unsalted(&mut outdated, Kind::Data, b"y");
+    assert_eq!(a.open(&mut second, at(2)).unwrap().unwrap().content, Content::Ring(b"y"));
+    assert!(Header::read(&sealed(&mut a, b"z"), a.tag).unwrap().salt.is_some());
 }
 
 #[test]

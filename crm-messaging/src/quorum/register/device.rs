@@ -123,9 +123,8 @@ impl Register {
             && self.may_be_few(members)
     }
 
-    /// Nodes of the first release do not count the device: a majority of them would act beside a few
-    /// nodes with it. So less than half of the nodes act only once this node has heard all others say
-    /// that they know better.
+    /// Less than half of the votes act with the device only once this node has heard all others. A node that it has
+    /// never heard may be outdated and ignore the device, and a majority of such nodes would act too.
     fn may_be_few(&self, members: &BTreeSet<NodeId>) -> bool {
         let know = |node: &NodeId| *node == self.me || self.others.contains_key(node);
         2 * self.votes_of(members) >= self.config.expected_votes || self.listed.keys().all(know)

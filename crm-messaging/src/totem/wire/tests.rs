@@ -56,9 +56,9 @@ fn packet() -> impl Strategy<Value = Packet> {
                 Packet::Data(Data { ring, seq: Seq(seq), sender, recovered, payload })
             }
         ),
-        (0u64..1 << 60, 0usize..3, any::<bool>(), set(), set()).prop_map(
+        (0u64..1 << 60, 0usize..2, any::<bool>(), set(), set()).prop_map(
             |(n, stance, leaving, procs, failed)| {
-                let stance = [Stance::Merges, Stance::Proposes, Stance::Gathers][stance];
+                let stance = [Stance::Proposes, Stance::Gathers][stance];
                 Packet::Join(Join { attempt: n, stance, ring_seq: n, leaving, procs, failed })
             }
         ),
@@ -86,7 +86,6 @@ fn packet() -> impl Strategy<Value = Packet> {
     ]
 }
 
-/// Bytes as the first version sends them: both are in one ring during an upgrade.
 fn bytes(hex: &str) -> Bytes {
     let digits: Vec<u8> = hex.bytes().filter(u8::is_ascii_hexdigit).collect();
     let pair = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16);
@@ -98,34 +97,24 @@ fn nodes(ids: &[u32]) -> BTreeSet<NodeId> {
 }
 
 #[test]
-fn what_older_versions_send_means_what_it_meant() {
+fn packets_have_the_bytes_that_the_previous_release_expects() {
     let ring = RingId { seq: 9, representative: NodeId(1) };
-    let join = Join {
-        attempt: 5,
-        stance: Stance::Merges,
-        ring_seq: 9,
-        leaving: false,
-        procs: nodes(&[1, 2]),
-        failed: nodes(&[2]),
-    };
-    let old = "04 0500000000000000 0900000000000000 00 02 01000000 02000000 01 02000000";
-    assert_eq!(Packet::decode(bytes(old)), Ok(Packet::Join(join)));
     let heard =
         Heard { node: NodeId(2), age: Duration::from_millis(7), wanted: true, refused: false };
     let (members, heard) = (vec![NodeId(1)], vec![heard]);
     let statement = Bytes::new();
-    let probe = Probe { ring, operational: true, members, heard, padding: 3, statement, level: 0 };
-    let old = "01 0900000000000000 01000000 01 01 01000000 01 02000000 07000000 01 00 000000";
-    assert_eq!(Packet::decode(bytes(old)), Ok(Packet::Probe(probe.clone())));
-    assert_eq!(Packet::Probe(probe).encode(), bytes(old));
+    let probe = Probe { ring, operational: true, members, heard, padding: 3, statement, level: 1 };
+    let hex = "01 0900000000000000 01000000 01 01 01000000 01 02000000 07000000 01 00 000001";
+    assert_eq!(Packet::decode(bytes(hex)), Ok(Packet::Probe(probe.clone())));
+    assert_eq!(Packet::Probe(probe).encode(), bytes(hex));
     let entries = vec![CommitEntry { node: NodeId(1), filled: None }];
     let commit = Packet::Commit(Commit { ring, hop: 2, entries });
-    let old = "05 0900000000000000 01000000 02000000 01 01000000 00";
-    assert_eq!((Packet::decode(bytes(old)), commit.encode()), (Ok(commit), bytes(old)));
+    let hex = "05 0900000000000000 01000000 02000000 01 01000000 00";
+    assert_eq!((Packet::decode(bytes(hex)), commit.encode()), (Ok(commit), bytes(hex)));
 }
 
 #[test]
-fn the_end_of_an_older_statement_is_not_a_level() {
+fn the_end_of_a_statement_is_not_a_level() {
     let head = "01 0900000000000000 01000000 01 00 00";
     for (padding, level) in [("0200 6162", 0), ("0200 6162 00", 0), ("0200 6162 01", 1)] {
         let Ok(Packet::Probe(probe)) = Packet::decode(bytes(&format!("{head} {padding}"))) else {
@@ -136,19 +125,16 @@ fn the_end_of_an_older_statement_is_not_a_level() {
 }
 
 #[test]
-fn older_versions_can_read_a_choice_and_order_it() {
+fn a_join_has_its_stance_in_the_attempt_number() {
     let join = |attempt, stance| {
         let (procs, failed) = (nodes(&[1, 2]), nodes(&[2]));
         Packet::Join(Join { attempt, stance, ring_seq: 9, leaving: false, procs, failed })
     };
     let rest = "0900000000000000 00 02 01000000 02000000 01 02000000";
-    let proposes = bytes(&format!("04 0a00000000000020 {rest}"));
-    assert_eq!(join(5, Stance::Proposes).encode(), proposes);
-    // They take the number before `rest` for the attempt: it must grow, and stay below 2^62.
-    let number = |packet: Packet| (&packet.encode()[1..9]).get_u64_le();
-    let gathers = number(join(5, Stance::Gathers));
-    assert!(number(join(4, Stance::Gathers)) < number(join(5, Stance::Proposes)));
-    assert!(gathers < number(join(6, Stance::Proposes)) && gathers < 1 << 62);
+    let encoded = |attempt: &str| bytes(&format!("04 {attempt} {rest}"));
+    assert_eq!(join(5, Stance::Proposes).encode(), encoded("0a00000000000020"));
+    assert_eq!(join(5, Stance::Gathers).encode(), encoded("0b00000000000020"));
+    assert_eq!(Packet::decode(encoded("0500000000000000")), Err(WireError::Value));
 }
 
 proptest! {

@@ -64,8 +64,8 @@ pub const BUGS: &[Bug] = &[
         file: "totem/gather.rs",
         right: "let over = self.is_over(next, now);",
         wrong: "let over = self.is_over(next, now);
-        let young = matches!(&self.state, State::Gather(gather)
-            if now.since(gather.since) < Duration::from_secs(10));
+        let young = matches!(self.state, State::Gather(_))
+            && now.since(self.circle.token_at) < Duration::from_secs(10);
         let lost = over || !self.would_be_quorate(next);
         if PLANTED && self.quorate && young && lost && next.iter().count() > 1 {
             return;

@@ -113,7 +113,7 @@ fn run_seed(seed: u64) {
     let mut world =
         World::with_links(seed, [5, 3, 5, 7, 2][seed as usize % 5], 1 + seed as usize / 5 % 2);
     world.record.late = Some(LATE);
-    // Nodes that have started already go on with unicast, as those of an older release would.
+    // Nodes that have started already go on with unicast.
     world.multicast = world.rng.percent(40);
     if world.rng.percent(30) {
         world.ahead = 1 + world.rng.below(40);

@@ -73,29 +73,22 @@ fn no_module_imports_one_of_a_later_layer() {
 }
 
 /// Circles that may be there: the crate, the modules in it, and why.
-const CIRCLES: [(&str, &[&str], &str); 2] = [
-    (
-        "crm-messaging",
-        &["totem::gather", "totem::recovery", "totem::ring", "totem::token"],
-        "the phases of the ring's protocol lead to each other, as in its description",
-    ),
-    (
-        "crmd/core",
-        &[
-            "controller::alerts",
-            "controller::authority",
-            "controller::cib",
-            "controller::context",
-            "controller::events",
-            "controller::membership",
-            "controller::membership::sync",
-            "controller::membership::transfer",
-            "controller::outbox",
-            "controller::roster",
-        ],
-        "the context consists of the shared components, which read each other and raise events that carry their types",
-    ),
-];
+const CIRCLES: [(&str, &[&str], &str); 1] = [(
+    "crmd/core",
+    &[
+        "controller::alerts",
+        "controller::authority",
+        "controller::cib",
+        "controller::context",
+        "controller::events",
+        "controller::membership",
+        "controller::membership::sync",
+        "controller::membership::transfer",
+        "controller::outbox",
+        "controller::roster",
+    ],
+    "the context consists of the shared components, which read each other and raise events that carry their types",
+)];
 
 #[test]
 fn no_more_than_two_modules_import_each_other_in_a_circle() {

@@ -1,7 +1,7 @@
-//! How long packets take on each link, and how many get lost there.
+//! Measures the round-trip time and the packet loss of each link.
 //!
-//! Every second each node asks each peer something on each link, and the peer answers at once on the
-//! same one. The ring does not depend on it: this is for people and for monitoring.
+//! Every second each node sends each peer an echo request on each link, which the peer answers on the same link.
+//! The results serve only for monitoring.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -9,17 +9,17 @@ use std::time::Duration;
 use crate::group::NodeId;
 use crate::totem::Time;
 
-/// Between two questions.
+/// The interval between echo requests.
 pub const ASK_EVERY: Duration = Duration::from_secs(1);
-/// An answer that takes longer is none.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// A request that is not answered within this time counts as lost.
+const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a link to a peer is worth.
+/// The quality of a link to a peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Quality {
-    /// The way there and back, smoothed. `None`: nothing was ever answered.
+    /// The smoothed round-trip time, once a request has been answered.
     pub round_trip: Option<Duration>,
-    /// Questions whose answer has come or is overdue, since the start.
+    /// Requests whose answer has come or is overdue, since the start.
     pub asked: u64,
     /// Those without one.
     pub lost: u64,
@@ -39,19 +39,19 @@ pub struct Echoes {
 }
 
 impl Echoes {
-    /// The number of the next question to a peer on a link.
+    /// Records a request to a peer on a link, and returns its number.
     pub fn ask(&mut self, peer: NodeId, link: usize, now: Time) -> u32 {
         let path = self.paths.entry((peer, link)).or_default();
-        path.forget(now);
+        path.expire_requests(now);
         path.last = path.last.wrapping_add(1);
         path.open.push_back((path.last, now));
         path.last
     }
 
-    /// An answer has come.
+    /// Records an answer.
     pub fn answered(&mut self, peer: NodeId, link: usize, number: u32, now: Time) {
         let Some(path) = self.paths.get_mut(&(peer, link)) else { return };
-        path.forget(now);
+        path.expire_requests(now);
         let Some(place) = path.open.iter().position(|(open, _)| *open == number) else { return };
         let Some((_, at)) = path.open.remove(place) else { return };
         let took = now.since(at);
@@ -72,8 +72,8 @@ impl Echoes {
 }
 
 impl Path {
-    fn forget(&mut self, now: Time) {
-        while self.open.front().is_some_and(|(_, at)| now.since(*at) > PATIENCE) {
+    fn expire_requests(&mut self, now: Time) {
+        while self.open.front().is_some_and(|(_, at)| now.since(*at) > TIMEOUT) {
             self.open.pop_front();
             self.quality.asked += 1;
             self.quality.lost += 1;

@@ -1,4 +1,4 @@
-//! What stands before the content of every packet, and the nonce that is made of it.
+//! The header of every packet, and the nonce that is derived from it.
 //!
 //! ```text
 //! 0  "cR", version, kind    4  cluster   8  sender    12  target (0: all)
@@ -32,21 +32,21 @@ pub(super) type ClusterTag = [u8; 4];
 /// Why a packet was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reject {
-    /// It is none of this protocol.
+    /// It is not a packet of this protocol.
     Foreign,
-    /// Another version of it.
+    /// It has another version of the protocol.
     Version(NodeId, u8),
-    /// Another cluster's name.
+    /// It belongs to a cluster of another name.
     Cluster(NodeId),
     /// From a node that is not in the list, or for another node.
     Unlisted,
     /// It does not authenticate.
     Unauthentic(NodeId),
-    /// It was seen before, or is of a session that has not proved to be of now.
+    /// It was seen before, or its session has not completed the handshake.
     Replayed,
 }
 
-/// Names one start of a daemon.
+/// Identifies one start of a daemon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SessionId(pub(super) [u8; 16]);
 
@@ -80,7 +80,7 @@ pub(super) enum Kind {
     Counted = 5,
 }
 
-/// See the module.
+/// The fields of the header, apart from the constant ones.
 pub(super) struct Header {
     pub(super) kind: Kind,
     pub(super) from: NodeId,
@@ -113,6 +113,7 @@ impl Header {
         if packet.len() < HEADER + TAG || packet[..2] != MAGIC {
             return Err(Reject::Foreign);
         }
+
         let node = |at| NodeId(u32::from_le_bytes(field(packet, at)));
         let from = node(8);
         if packet[2] != VERSION {
@@ -121,6 +122,7 @@ impl Header {
         if packet[4..8] != cluster {
             return Err(Reject::Cluster(from));
         }
+
         let kinds = [Data, Hello, Links, Echo, Beacon, Counted];
         let kind = *kinds.get(usize::from(packet[3] & !SALTED)).ok_or(Reject::Unlisted)?;
         let salt = (packet[3] & SALTED != 0).then(|| field(packet, 16 + MARK_AT));

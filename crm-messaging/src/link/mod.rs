@@ -1,7 +1,8 @@
-//! Packets on the network: sealed, authenticated, each accepted once.
+//! The layer below the ring: it encrypts and authenticates packets, rejects replays, and chooses among several links.
 
 mod echo;
 mod header;
+mod hello;
 mod multicast;
 mod paths;
 mod replay;
@@ -15,5 +16,5 @@ pub use multicast::Listeners;
 pub use paths::Paths;
 pub use session::{Content, Opened, Random, Sessions, system_random};
 
-/// What a sealed packet is longer than its content.
+/// The number of bytes that sealing adds to a packet.
 pub const OVERHEAD: usize = header::HEADER + header::TAG;

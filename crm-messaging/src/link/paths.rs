@@ -1,7 +1,7 @@
 //! Which of several links carries packets to a peer.
 //!
-//! What comes in on a link proves only one direction. So every node tells each peer on which links
-//! it hears it, and a link is used for what it is known to carry there.
+//! A received packet proves only one direction of its link. Every node therefore reports to each peer on which links
+//! it hears that peer, and sends on a link on which the peer reports hearing it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::totem::Time;
 #[derive(Clone, Copy, Debug, Default)]
 struct Path {
     heard: Option<Time>,
-    /// The peer says that it hears this node there.
+    /// The peer reports that it hears this node on this link.
     arrives: bool,
 }
 
@@ -58,7 +58,7 @@ impl Paths {
         }
     }
 
-    /// A peer says on which links it hears this node: bit 0 for link 0, and so on.
+    /// Records a peer's report on which links it hears this node: bit 0 for link 0, and so on.
     pub fn report(&mut self, node: NodeId, links: u8) {
         for (link, path) in self.peers.get_mut(&node).into_iter().flatten().enumerate() {
             path.arrives = links.checked_shr(link as u32).is_some_and(|bits| bits & 1 == 1);
@@ -85,7 +85,7 @@ impl Paths {
         if paths.len() == 1 {
             return Some(0);
         }
-        // What the peer says is as old as the last packet from it.
+        // The peer's report counts only while the peer is heard.
         let latest = paths.iter().filter_map(|path| path.heard).max()?;
         let fresh = now.since(latest) <= self.silence;
         paths.iter().position(|path| path.arrives).filter(|_| fresh)

@@ -1,25 +1,24 @@
-//! Which numbers of a sender were seen: each is accepted once, old ones never.
+//! Replay protection within a session: each packet counter is accepted once, and only if it is recent.
 
 use std::time::Duration;
 
 use crate::totem::Time;
 
-/// How far back numbers are told apart.
+/// How many counters below the highest one are tracked.
 const SPAN: u64 = 4096;
 const WORDS: usize = (SPAN / 64) as usize;
-/// What was sent before something that has been here for so long, or at most twice as long, is too old,
-/// seen or not: somebody may have held it back.
+/// A packet is rejected if a later one arrived between one and two times this long ago. An attacker may have delayed it.
 const LATE: Duration = Duration::from_secs(1);
 
-/// The numbers seen of one session.
+/// The counters that have been received in one session.
 #[derive(Debug)]
 pub(super) struct ReplayWindow {
     /// Numbers up to here minus [`SPAN`] are too old.
     highest: u64,
-    /// Numbers up to here were not seen but are refused: the session began after them.
+    /// Numbers up to here are rejected even if unseen: they are late, or precede the handshake.
     floor: u64,
     seen: Box<[u64; WORDS]>,
-    /// The highest number as it was at that time.
+    /// A time, and the highest number then. It becomes the floor after [`LATE`].
     mark: (Time, u64),
 }
 
@@ -39,7 +38,7 @@ impl ReplayWindow {
         self.highest
     }
 
-    /// Time passes: what is late becomes too old.
+    /// Raises the floor above the packets that are late.
     pub(super) fn age(&mut self, now: Time) {
         let (at, highest) = self.mark;
         if now.since(at) >= LATE {
@@ -56,11 +55,12 @@ impl ReplayWindow {
         number > self.highest || self.seen[index(number)] & bit(number) == 0
     }
 
-    /// Notes a number of an authentic packet. `false`: it was seen or is too old.
+    /// Records the number of an authentic packet. Returns `false` if it was seen before, or is too old.
     pub(super) fn accept(&mut self, number: u64) -> bool {
         if !self.is_new(number) {
             return false;
         }
+
         if number > self.highest {
             if number - self.highest >= SPAN {
                 self.seen.fill(0);
@@ -71,6 +71,7 @@ impl ReplayWindow {
             }
             self.highest = number;
         }
+
         self.seen[index(number)] |= bit(number);
         true
     }

@@ -1,13 +1,12 @@
-//! Sealing, and knowing that a packet is of this start of its sender and of now.
+//! Sessions: encrypting packets, and proving that they come from a running daemon and not from a recording.
 //!
-//! Every start of a daemon draws a random session. Its key is
-//! HKDF-SHA256(salt: session, secret: authkey, info: protocol, cluster name, sender), its nonces
-//! are a counter with a random salt: no key and nonce ever come together twice. Packets are sealed with
-//! AES-256-GCM; the whole header is authenticated with them.
+//! Every start of a daemon draws a random session ID. The session's key is HKDF-SHA256(salt: session ID, secret: cluster
+//! key, info: protocol, cluster name, sender). Packets are *sealed* with AES-256-GCM, which also authenticates the header.
+//! The nonce is a counter with a random salt, so it never repeats under one key.
 //!
-//! A receiver takes packets of a session only after the session's owner has answered a challenge
-//! that the receiver drew at random for it and uses once. So recorded packets of an earlier
-//! start, of either side, are refused; recorded packets of this start by their counter.
+//! A receiver accepts a session only after a handshake of *hello* packets, in which the session's owner answers a
+//! random challenge that is used once. That rejects recordings from before the latest start of either side. The
+//! counter rejects later ones.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -17,25 +16,22 @@ use ring::hkdf::{self, HKDF_SHA256};
 use ring::rand::{SecureRandom, SystemRandom};
 
 use super::header::{ClusterTag, HEADER, Header, Kind, Reject, Salt, SessionId, TAG, field};
+use super::hello::{Challenge, Hello};
 use super::replay::ReplayWindow;
 use super::twin::OtherSession;
 use crate::config::{AuthKey, Keyring};
 use crate::group::NodeId;
 use crate::totem::{Incarnation, Time};
 
-/// A hello's content: whether there is a challenge and an answer, and both.
-const HELLO_CONTENT: usize = 2 + 2 * NONCE;
-const NONCE: usize = 16;
-/// How often a peer that has not answered yet is asked, and at most is answered.
+/// The interval between challenges to a peer that has no accepted session.
 const ASK_EVERY: Duration = Duration::from_millis(50);
+/// The shortest interval between replies to packets of a session that is not accepted.
 const ANSWER_EVERY: Duration = Duration::from_millis(5);
 
 /// How many replaced sessions of a peer are remembered.
 const PAST: usize = 32;
 
-type Secret = [u8; NONCE];
-
-/// Fills bytes that nobody can guess. The simulation has its own, so that its runs can be repeated.
+/// A source of unpredictable bytes. The simulation has its own, so that its runs can be repeated.
 pub type Random = Box<dyn FnMut(&mut [u8]) -> std::io::Result<()> + Send>;
 
 /// The random bytes of the system.
@@ -51,31 +47,31 @@ pub fn system_random() -> Random {
     })
 }
 
-/// A packet that was opened, in place.
+/// A packet that has been authenticated, and decrypted in place.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Opened<'a> {
     /// Its sender.
     pub from: NodeId,
-    /// The sender's start.
+    /// The sender's incarnation.
     pub incarnation: Incarnation,
-    /// Grows with each packet of that start.
+    /// Increases with each packet of that incarnation.
     pub number: u64,
     /// Its content.
     pub content: Content<'a>,
 }
 
-/// What was in a packet.
+/// The content of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content<'a> {
     /// A packet of the ring.
     Ring(&'a [u8]),
     /// On which links the sender hears this node.
     Links(u8),
-    /// A question that is to be answered at once on the same link.
+    /// An echo request, which is to be answered at once on the same link.
     Ask(u32),
-    /// The answer.
+    /// An echo reply.
     Answer(u32),
-    /// Was sent by multicast, and says whether the multicast packets of this node arrive at the sender.
+    /// A multicast beacon, which reports whether the multicast packets of this node arrive at its sender.
     Beacon(bool),
     /// The sender has had packets of this session that this node has not sent yet: its memory was restored from a
     /// snapshot.
@@ -90,20 +86,37 @@ struct Session {
 }
 
 struct Peer {
-    /// Sessions that a newer one has replaced. They are over, whoever still speaks in one.
+    /// Sessions that a newer one has replaced. They are never accepted again.
     past: VecDeque<SessionId>,
-    /// The last of these that has proved to be alive.
+    /// The last of these that has answered a challenge, and so still runs.
     twin: Option<SessionId>,
+    /// The latest session other than the accepted one from which a packet has arrived.
     other: Option<OtherSession>,
     /// What this peer must answer before a session of it is accepted.
-    challenge: Secret,
+    challenge: Challenge,
     accepted: Option<Session>,
+    /// When it is challenged next, while it has no accepted session.
     ask_at: Time,
-    /// When it was last asked because of packets of an unknown session, and when a challenge of it was last
-    /// answered. Both are limited, and neither may use up the other: where both sides start at once, every
-    /// question comes right behind such a packet.
+    /// When a packet of an unknown session last caused a challenge, and when a challenge of the peer was last answered.
+    /// The rates are limited separately: if both sides start at once, each challenge directly follows such a packet.
     prompted_at: Option<Time>,
     answered_at: Option<Time>,
+}
+
+impl Peer {
+    /// Accepts the session of this hello, which replaces any earlier one.
+    fn accept(&mut self, hello: &Header, keys: Vec<LessSafeKey>, now: Time) {
+        if let Some(replaced) = self.accepted.take() {
+            self.past.truncate(PAST - 1);
+            self.past.push_front(replaced.id);
+
+            let counters = (replaced.window.highest(), hello.counter);
+            self.other = Some(OtherSession::new(replaced.id, counters, now));
+        }
+
+        let window = ReplayWindow::after(hello.counter);
+        self.accepted = Some(Session { id: hello.session, keys, window });
+    }
 }
 
 /// The sessions of this node and its peers.
@@ -116,14 +129,15 @@ pub struct Sessions {
     key: LessSafeKey,
     counter: u64,
     salt: Salt,
-    /// When the next peer that is not known yet is to be asked.
+    /// The earliest `ask_at` of the peers without an accepted session.
     next_ask: Option<Time>,
     random: Random,
     peers: BTreeMap<NodeId, Peer>,
     /// Sealed handshake packets that wait to be sent.
     hellos: Vec<(NodeId, Vec<u8>)>,
+    /// A session has been accepted since [`Sessions::take_acquainted`].
     acquainted: bool,
-    /// Nodes of which two machines speak.
+    /// The nodes whose ID two machines use.
     twins: BTreeSet<NodeId>,
 }
 
@@ -150,6 +164,7 @@ impl Sessions {
             .ok_or_else(|| std::io::Error::other("the key for packets cannot be derived"))?;
         let digest = ring::digest::digest(&ring::digest::SHA256, cluster.as_bytes());
         let tag = field(digest.as_ref(), 0);
+
         let mut sessions = Sessions {
             me,
             secrets: Keyring { current: secret, others: Vec::new() },
@@ -170,8 +185,7 @@ impl Sessions {
         Ok(sessions)
     }
 
-    /// Packets of these nodes are accepted from now on once they have proved themselves, and of no
-    /// others.
+    /// Sets the peers. Each is accepted after its handshake, and packets of all other nodes are rejected.
     ///
     /// # Errors
     /// The system has no random bytes for a new one; nothing has changed.
@@ -190,9 +204,10 @@ impl Sessions {
             };
             new.insert(*node, peer);
         }
+
         self.peers.retain(|node, _| nodes.contains(node));
         self.peers.append(&mut new);
-        self.survey_peers();
+        self.schedule_challenges();
         Ok(())
     }
 
@@ -201,6 +216,7 @@ impl Sessions {
         // Derivation fails only for a key length that AES-256 does not have.
         let Some(key) = derive(&secrets.current, &self.cluster, self.me, &self.id) else { return };
         self.key = key;
+
         for (node, peer) in &mut self.peers {
             if let Some(session) = &mut peer.accepted {
                 session.keys = derive_all(&secrets, &self.cluster, *node, &session.id);
@@ -209,13 +225,13 @@ impl Sessions {
         self.secrets = secrets;
     }
 
-    /// Works out what would otherwise be asked of all peers for every packet.
-    fn survey_peers(&mut self) {
+    /// Updates `next_ask`, so that [`Sessions::tick`] need not look at every peer.
+    fn schedule_challenges(&mut self) {
         let unknown = self.peers.values().filter(|peer| peer.accepted.is_none());
         self.next_ask = unknown.map(|peer| peer.ask_at).min();
     }
 
-    /// What this start of the node is called in the ring.
+    /// This daemon's incarnation in the ring.
     pub fn incarnation(&self) -> Incarnation {
         incarnation(&self.id)
     }
@@ -237,39 +253,46 @@ impl Sessions {
         self.seal_kind(Kind::Data, to, true, body, out);
     }
 
-    /// A sealed packet that says on which links a peer is heard.
+    /// A sealed packet that reports on which links a peer is heard.
     pub fn seal_links(&mut self, to: NodeId, links: u8) -> Vec<u8> {
-        self.single(Kind::Links, Some(to), true, &[links])
+        self.seal_single(Kind::Links, Some(to), true, &[links])
     }
 
-    /// A sealed question, or the answer to one.
+    /// A sealed echo request, or the answer to one.
     pub fn seal_echo(&mut self, to: NodeId, answer: bool, number: u32) -> Vec<u8> {
         let [a, b, c, d] = number.to_le_bytes();
-        self.single(Kind::Echo, Some(to), true, &[u8::from(answer), a, b, c, d])
+        self.seal_single(Kind::Echo, Some(to), true, &[u8::from(answer), a, b, c, d])
     }
 
-    /// A sealed packet that says whose multicast packets arrive here.
+    /// A sealed beacon, which lists whose multicast packets arrive here.
     pub fn seal_beacon(&mut self, heard: impl Iterator<Item = NodeId>) -> Vec<u8> {
         let body: Vec<u8> = heard.flat_map(|node| node.0.to_le_bytes()).collect();
-        self.single(Kind::Beacon, None, true, &body)
+        self.seal_single(Kind::Beacon, None, true, &body)
     }
 
-    /// Tells a peer that is not heard how far it has counted. If it was restored from a snapshot, all that it sends
-    /// looks like a recording, and only in this way can it find that out.
+    /// Sends a silent peer the highest counter that has been received from it. If it was restored from a snapshot, all
+    /// its packets are rejected as replays, and it has no other way to detect that.
     pub fn tell_counter(&mut self, node: NodeId) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         let accepted = peer.accepted.as_ref().map(|session| (session.id, session.window.highest()));
         // A session that has been replaced is over, whatever its counter.
         let replaced = peer.twin.take().map(|id| (id, u64::MAX));
+
         for (id, highest) in accepted.into_iter().chain(replaced) {
             let body = [id.0.as_slice(), &highest.to_le_bytes()].concat();
-            let packet = self.single(Kind::Counted, Some(node), true, &body);
+            let packet = self.seal_single(Kind::Counted, Some(node), true, &body);
             self.hellos.push((node, packet));
         }
     }
 
     /// A sealed packet with a salt of its own.
-    fn single(&mut self, kind: Kind, to: Option<NodeId>, salted: bool, body: &[u8]) -> Vec<u8> {
+    fn seal_single(
+        &mut self,
+        kind: Kind,
+        to: Option<NodeId>,
+        salted: bool,
+        body: &[u8],
+    ) -> Vec<u8> {
         self.draw_salt();
         let mut packet = Vec::with_capacity(HEADER + body.len() + TAG);
         self.seal_kind(kind, to, salted, body, &mut packet);
@@ -288,9 +311,11 @@ impl Sessions {
         let salt = salted.then_some(self.salt);
         let header =
             Header { kind, from: self.me, to, session: self.id, salt, counter: self.counter };
+
         let start = out.len();
         out.extend_from_slice(&header.bytes(self.tag));
         out.extend_from_slice(body);
+
         let (head, content) = out[start..].split_at_mut(HEADER);
         let sealed = self.key.seal_in_place_separate_tag(header.nonce(), Aad::from(head), content);
         match sealed {
@@ -300,7 +325,7 @@ impl Sessions {
         }
     }
 
-    /// Judges and opens a packet in place. A handshake's packet gives `None`.
+    /// Authenticates a packet and decrypts it in place. Returns `None` if it has no content for the caller.
     ///
     /// # Errors
     /// Why it was dropped.
@@ -314,59 +339,90 @@ impl Sessions {
             return Err(Reject::Unlisted);
         }
         let Some(peer) = self.peers.get_mut(&header.from) else { return Err(Reject::Unlisted) };
-        let (head, content) = packet.split_at_mut(HEADER);
-        if let Some(session) = peer.accepted.as_mut().filter(|s| s.id == header.session) {
-            session.window.age(now);
-            if !session.window.is_new(header.counter) {
-                return Err(Reject::Replayed);
-            }
-            let body = decrypt(&session.keys, &header, head, content)?;
-            session.window.accept(header.counter);
-            if header.kind == Kind::Hello {
-                self.on_hello(&header, body, None, now);
-                return Ok(None);
-            }
-            let Some(content) = self.content(header.kind, body) else { return Ok(None) };
-            let incarnation = incarnation(&header.session);
-            let (from, number) = (header.from, header.counter);
-            return Ok(Some(Opened { from, incarnation, number, content }));
+        let (head, sealed) = packet.split_at_mut(HEADER);
+
+        let Some(session) = peer.accepted.as_mut().filter(|it| it.id == header.session) else {
+            self.open_unaccepted(&header, head, sealed, now)?;
+            return Ok(None);
+        };
+
+        // Only an authentic packet may use up its counter.
+        session.window.age(now);
+        if !session.window.is_new(header.counter) {
+            return Err(Reject::Replayed);
         }
-        let keys = derive_all(&self.secrets, &self.cluster, header.from, &header.session);
-        let body = decrypt(&keys, &header, head, content)?;
-        if let Some(accepted) = &peer.accepted {
-            let (id, counters) = (header.session, (header.counter, accepted.window.highest()));
-            let other = peer.other.get_or_insert_with(|| OtherSession::new(id, counters, now));
-            if other.observe(id, counters, now) {
-                self.twins.insert(header.from);
-            }
-        }
+        let body = decrypt(&session.keys, &header, head, sealed)?;
+        session.window.accept(header.counter);
+
         if header.kind == Kind::Hello {
-            self.on_hello(&header, body, Some(keys), now);
+            self.on_hello(&header, body, None, now);
             return Ok(None);
         }
-        // A peer that has started anew, or a recording: it may prove which.
-        self.prompt(&header, now);
+
+        Ok(self.content(header.kind, body).map(|content| Opened {
+            from: header.from,
+            incarnation: incarnation(&header.session),
+            number: header.counter,
+            content,
+        }))
+    }
+
+    /// Handles a packet of a session that is not accepted. Only a hello is valid there.
+    fn open_unaccepted(
+        &mut self,
+        header: &Header,
+        head: &[u8],
+        sealed: &mut [u8],
+        now: Time,
+    ) -> Result<(), Reject> {
+        let keys = derive_all(&self.secrets, &self.cluster, header.from, &header.session);
+        let body = decrypt(&keys, header, head, sealed)?;
+        self.check_for_twin(header, now);
+
+        if header.kind == Kind::Hello {
+            self.on_hello(header, body, Some(keys), now);
+            return Ok(());
+        }
+
+        // This is a peer that has restarted, or a recording. Only the former can answer a challenge.
+        self.prompt(header, now);
         Err(Reject::Replayed)
     }
 
-    /// What an authentic packet has to say, if anything.
+    /// Records a twin if the session of this packet keeps counting beside the accepted one.
+    fn check_for_twin(&mut self, header: &Header, now: Time) {
+        let Some(peer) = self.peers.get_mut(&header.from) else { return };
+        let Some(accepted) = &peer.accepted else { return };
+
+        let counters = (header.counter, accepted.window.highest());
+        let other =
+            peer.other.get_or_insert_with(|| OtherSession::new(header.session, counters, now));
+        if other.observe(header.session, counters, now) {
+            self.twins.insert(header.from);
+        }
+    }
+
+    /// Interprets the body of an authentic packet. Returns `None` if it needs no action.
     fn content<'a>(&self, kind: Kind, body: &'a [u8]) -> Option<Content<'a>> {
-        Some(match (kind, body) {
-            (Kind::Links, [links]) => Content::Links(*links),
-            (Kind::Echo, [0, _, _, _, _]) => Content::Ask(u32::from_le_bytes(field(body, 1))),
-            (Kind::Echo, [_, _, _, _, _]) => Content::Answer(u32::from_le_bytes(field(body, 1))),
+        match (kind, body) {
+            (Kind::Links, [links]) => Some(Content::Links(*links)),
+            (Kind::Echo, &[is_answer, a, b, c, d]) => {
+                let number = u32::from_le_bytes([a, b, c, d]);
+                Some(if is_answer == 0 { Content::Ask(number) } else { Content::Answer(number) })
+            }
             (Kind::Beacon, _) => {
-                Content::Beacon(body.as_chunks().0.contains(&self.me.0.to_le_bytes()))
+                let (heard, _) = body.as_chunks();
+                Some(Content::Beacon(heard.contains(&self.me.0.to_le_bytes())))
             }
             (Kind::Counted, _) => {
                 let highest = body.strip_prefix(&self.id.0)?.try_into().ok()?;
-                return (u64::from_le_bytes(highest) > self.counter).then_some(Content::Restored);
+                (u64::from_le_bytes(highest) > self.counter).then_some(Content::Restored)
             }
-            _ => Content::Ring(body),
-        })
+            _ => Some(Content::Ring(body)),
+        }
     }
 
-    /// An authentic hello; `keys` are those of its session, if that is not accepted yet.
+    /// Handles an authentic hello. `keys` are those of its session, if that is not accepted yet.
     fn on_hello(
         &mut self,
         header: &Header,
@@ -374,99 +430,86 @@ impl Sessions {
         keys: Option<Vec<LessSafeKey>>,
         now: Time,
     ) {
-        if body.len() != HELLO_CONTENT {
-            return;
-        }
-        let secret = |flag: usize, at: usize| (body[flag] == 1).then(|| field::<NONCE>(body, at));
-        let (theirs, answer) = (secret(0, 2), secret(1, 2 + NONCE));
+        let Some(hello) = Hello::read(body) else { return };
         let Some(peer) = self.peers.get_mut(&header.from) else { return };
+        let is_live = hello.answer == Some(peer.challenge);
+
+        // A replaced session that is still live belongs to a second machine.
         if peer.past.contains(&header.session) {
-            // It answers a challenge of now: this is no recording.
-            if answer == Some(peer.challenge) {
+            if is_live {
                 self.twins.insert(header.from);
                 peer.twin = Some(header.session);
             }
             self.prompt(header, now);
             return;
         }
-        if let (Some(keys), Some(answer)) = (keys, answer)
-            && answer == peer.challenge
-            && let Ok(next) = draw(&mut self.random)
+
+        if is_live
+            && let Some(keys) = keys
+            && let Ok(next_challenge) = draw(&mut self.random)
         {
-            peer.challenge = next;
-            let window = ReplayWindow::after(header.counter);
+            peer.challenge = next_challenge;
+            peer.accept(header, keys, now);
             self.acquainted = true;
-            if let Some(old) = peer.accepted.take() {
-                peer.past.truncate(PAST - 1);
-                peer.past.push_front(old.id);
-                let counters = (old.window.highest(), header.counter);
-                peer.other = Some(OtherSession::new(old.id, counters, now));
-            }
-            peer.accepted = Some(Session { id: header.session, keys, window });
         }
-        if let Some(theirs) = theirs {
-            let accepted = peer.accepted.as_ref().is_some_and(|s| s.id == header.session);
-            let soon = |at: Time| now.since(at) < ANSWER_EVERY;
-            if accepted || !peer.answered_at.is_some_and(soon) {
+
+        if let Some(their_challenge) = hello.challenge {
+            let is_accepted = peer.accepted.as_ref().is_some_and(|it| it.id == header.session);
+            let may_answer = peer.answered_at.is_none_or(|at| now.since(at) >= ANSWER_EVERY);
+
+            if is_accepted || may_answer {
                 peer.answered_at = Some(now);
-                self.hello(header.from, header.session.takes_salt(), !accepted, Some(theirs));
+                let challenge = (!is_accepted).then_some(peer.challenge);
+                let reply = Hello { challenge, answer: Some(their_challenge) };
+                self.queue_hello(header.from, reply, header.session.takes_salt());
             }
         }
-        self.survey_peers();
+        self.schedule_challenges();
     }
 
-    /// Asks the sender of a packet to prove itself, not too often.
+    /// Challenges the sender of a packet, at a limited rate.
     fn prompt(&mut self, header: &Header, now: Time) {
         let Some(peer) = self.peers.get_mut(&header.from) else { return };
+
         if peer.prompted_at.is_none_or(|at| now.since(at) >= ANSWER_EVERY) {
             peer.prompted_at = Some(now);
-            self.hello(header.from, header.session.takes_salt(), true, None);
+            let hello = Hello { challenge: Some(peer.challenge), answer: None };
+            self.queue_hello(header.from, hello, header.session.takes_salt());
         }
     }
 
-    fn hello(&mut self, to: NodeId, salted: bool, ask: bool, theirs: Option<Secret>) {
-        let Some(peer) = self.peers.get(&to) else { return };
-        let mut content = [0; HELLO_CONTENT];
-        if ask {
-            content[0] = 1;
-            content[2..2 + NONCE].copy_from_slice(&peer.challenge);
-        }
-        if let Some(theirs) = theirs {
-            content[1] = 1;
-            content[2 + NONCE..].copy_from_slice(&theirs);
-        }
-        let packet = self.single(Kind::Hello, Some(to), salted, &content);
+    fn queue_hello(&mut self, to: NodeId, hello: Hello, salted: bool) {
+        let packet = self.seal_single(Kind::Hello, Some(to), salted, &hello.bytes());
         self.hellos.push((to, packet));
     }
 
-    /// Asks those that are not known yet; when it must be called again.
+    /// Challenges the peers that have no accepted session. Returns when it must be called again.
     pub fn tick(&mut self, now: Time) -> Option<Time> {
         if self.next_ask.is_none_or(|at| now < at) {
             return self.next_ask;
         }
-        let due: Vec<NodeId> = self
-            .peers
-            .iter_mut()
-            .filter(|(_, peer)| peer.accepted.is_none() && now >= peer.ask_at)
-            .map(|(node, peer)| {
+
+        let mut due = Vec::new();
+        for (&node, peer) in &mut self.peers {
+            if peer.accepted.is_none() && now >= peer.ask_at {
                 peer.ask_at = now + ASK_EVERY;
-                *node
-            })
-            .collect();
-        for node in due {
-            self.hello(node, true, true, None);
+                due.push((node, Hello { challenge: Some(peer.challenge), answer: None }));
+            }
         }
-        self.survey_peers();
+        for (node, hello) in due {
+            self.queue_hello(node, hello, true);
+        }
+
+        self.schedule_challenges();
         self.next_ask
     }
 
-    /// Whether a session was accepted since this was last asked.
+    /// Whether a session has been accepted since the last call.
     pub fn take_acquainted(&mut self) -> bool {
         std::mem::take(&mut self.acquainted)
     }
 
-    /// Nodes whose number two machines were seen to use since this was last asked. The one that
-    /// started first is not listened to any more.
+    /// The nodes whose ID two machines have used since the last call. The machine that started first is ignored.
     pub fn take_twins(&mut self) -> BTreeSet<NodeId> {
         std::mem::take(&mut self.twins)
     }
@@ -478,7 +521,7 @@ impl Sessions {
 }
 
 fn incarnation(session: &SessionId) -> Incarnation {
-    // Zero means: none was heard.
+    // Zero stands for a node that has never been heard.
     Incarnation(u64::from_le_bytes(field(&session.0, 0)).max(1))
 }
 

@@ -1,7 +1,7 @@
-//! Who counts, once that is no longer simply the node list.
+//! Electorates: whose votes count, and how many of them give quorum.
 //!
-//! An electorate has one text form, which is both what is kept on disk and what members tell each
-//! other: `in-force ID TOTAL TIE-BREAKER CHOSEN-BY VOTERS LIST DEVICE`, for example
+//! An electorate has one text form, which is stored on disk and sent to the other
+//! members: `in-force ID TOTAL TIE-BREAKER CHOSEN-BY VOTERS LIST DEVICE`, for example
 //! `in-force 1042.1.1 3 1 1,2,3 1:1,2:1,3:1 1040.1 0`. The last two fields may be missing: the node list
 //! that it was made from is then the one with which the cluster was started, and there is no device.
 
@@ -48,7 +48,7 @@ pub struct Electorate {
     pub list: ListId,
     /// The votes of a quorum device, which one side at a time has.
     pub device: u32,
-    /// Half of the votes with the tie-breaker are enough only for who reaches the ping nodes.
+    /// Half of the votes with the tie-breaker are enough only for a side that reaches the ping nodes.
     pub ping: bool,
 }
 
@@ -83,36 +83,39 @@ impl Electorate {
     }
 
     /// Whether these nodes hold a majority, or half of the votes and the tie-breaker. `claimed`: they have
-    /// the word of the quorum device.
+    /// the vote of the quorum device.
     ///
     /// All nodes together need no device. Nor does a majority of the nodes, if the device has one vote:
     /// with that the others are no majority, so an odd cluster loses nothing by a device.
     pub fn is_won_by(&self, members: &BTreeSet<NodeId>, claimed: bool) -> bool {
         let present = self.voters.iter().filter(|(node, _)| members.contains(node));
         let votes = present.map(|(_, votes)| u64::from(*votes)).sum::<u64>();
-        let (total, device) = (u64::from(self.total), u64::from(self.device));
-        let more = if claimed { device } else { 0 };
-        let alone = if device <= 1 { 2 * votes > total } else { votes >= total };
-        let decides = || self.tie_breaker.is_some_and(|node| members.contains(&node));
-        let tie = || self.either || (claimed || !self.ping) && decides();
-        alone || 2 * (votes + more) > total + device || 2 * votes == total && tie()
+        let total = u64::from(self.total);
+        let device = u64::from(self.device);
+
+        let wins_without_device = if device <= 1 { 2 * votes > total } else { votes >= total };
+        let claimed_votes = if claimed { device } else { 0 };
+        if wins_without_device || 2 * (votes + claimed_votes) > total + device {
+            return true;
+        }
+
+        let has_tie_breaker = self.tie_breaker.is_some_and(|node| members.contains(&node));
+        let breaks_tie = has_tie_breaker && (claimed || !self.ping);
+        2 * votes == total && (self.either || breaks_tie)
     }
 
     /// Whether the same groups win both.
     pub(super) fn counts_like(&self, other: &Electorate) -> bool {
-        (&self.voters, self.total, self.tie_breaker, self.either, self.device, self.ping)
-            == (
-                &other.voters,
-                other.total,
-                other.tie_breaker,
-                other.either,
-                other.device,
-                other.ping,
-            )
+        self.voters == other.voters
+            && self.total == other.total
+            && self.tie_breaker == other.tie_breaker
+            && self.either == other.either
+            && self.device == other.device
+            && self.ping == other.ping
     }
 
-    /// Whether it says the same as another, whenever either was chosen.
-    pub(super) fn says_the_same(&self, other: &Electorate) -> bool {
+    /// Whether it has the same rules and node list as another, whenever either was chosen.
+    pub(super) fn is_equivalent_to(&self, other: &Electorate) -> bool {
         self.counts_like(other) && self.list == other.list
     }
 
@@ -147,7 +150,12 @@ impl Electorates {
         self.in_force.iter().chain(&self.chosen)
     }
 
-    /// Whether somebody has agreed here to count by this node list, in force or not yet.
+    /// The node list from which the electorate in force was made.
+    pub(super) fn list_in_force(&self) -> ListId {
+        self.in_force.as_ref().map_or(ListId::default(), |electorate| electorate.list)
+    }
+
+    /// Whether any of these electorates was made from this node list.
     pub fn knows(&self, list: ListId) -> bool {
         self.all().any(|e| e.list == list)
     }
@@ -162,7 +170,7 @@ impl Electorates {
     }
 }
 
-/// A text is none of [`Electorates`].
+/// A text is not the text form of [`Electorates`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it is not a list of voting nodes")]
 pub struct Malformed;

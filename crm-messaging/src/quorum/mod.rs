@@ -1,11 +1,12 @@
-//! When a partition may act for the cluster, with the options of votequorum(5).
+//! Decides whether a view has quorum, with the options of votequorum(5).
 //!
-//! While a ring is formed every member writes a [`Ballot`] for exactly these members; [`count`]
-//! turns the ballots into the verdict, which therefore is the same for the whole view. A majority
-//! of the node list, `two_node` and `wait_for_all` need nothing but the ballots. `auto_tie_breaker`,
-//! `last_man_standing` and `allow_downscale` let a smaller group act, and for that all must know who
-//! counts now: that is an [`Electorate`], and each node keeps a [`Register`] of those in force. There
-//! the vote of a quorum device is counted, too.
+//! While a ring is formed, every member enters a [`Ballot`] for exactly its members in the commit token. [`count`]
+//! computes the verdict from the ballots, so all members reach the same one.
+//!
+//! A majority of the node list, `two_node` and `wait_for_all` need nothing else. `auto_tie_breaker`,
+//! `last_man_standing`, `allow_downscale`, a quorum device and a change of the node list alter whose votes count. The
+//! voters and their rules are then an [`Electorate`]. Each node keeps the electorates that may be in force in its
+//! [`Register`], and overrides the plain count by adding one of four large weights to its ballot.
 
 mod electorate;
 mod register;
@@ -18,24 +19,21 @@ pub use register::{Claim, DeviceVotes, Partition, Register};
 
 use crate::group::{ListId, NodeId};
 
-/// Added to [`Ballot::votes`] by a member whose register lets this view act although it may be no
-/// majority of the node list.
-///
-/// [`count`] reads this and the next three as very many votes, present or missing.
-/// Their weights hold for 40 nodes; where there are more nobody objects.
+// Each weight overrides those before it, in a view of up to 40 members.
+
+/// Added to [`Ballot::votes`]: the view has quorum, even without a majority of the node list.
 const ASSENT: u32 = 1 << 20;
-/// Added there by a member that has the word of a quorum device without which this view may not act.
-const CLAIM: u32 = 42 * ASSENT;
-/// Added to [`QuorumConfig::expected_votes`] by a member whose register lets this view act only with the word
-/// of the device: it outweighs every assent, and a claim outweighs it.
+/// Added to [`QuorumConfig::expected_votes`]: the view has quorum only with the vote of the quorum device.
 const CONDITION: u32 = 82 * ASSENT;
-/// Added there by a member whose register forbids this view to act. It outweighs everything.
+/// Added to [`Ballot::votes`]: this member has the device's vote for the view.
+const CLAIM: u32 = 42 * ASSENT;
+/// Added to [`QuorumConfig::expected_votes`]: the view has no quorum.
 const VETO: u32 = 3400 * ASSENT;
 
 /// The part of the configuration that every node announces when it joins a ring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QuorumConfig {
-    /// Sum of the votes of the whole cluster; in a ballot possibly with a veto.
+    /// Sum of the votes of the whole cluster; in a ballot possibly with the weight of a condition or a veto.
     pub expected_votes: u32,
     /// Two nodes of which each is quorate alone.
     pub two_node: bool,
@@ -82,6 +80,7 @@ impl NodeList {
             TieBreaker::Highest => members.iter().copied().rfind(has_votes),
             TieBreaker::FirstOf(list) => list.iter().copied().find(has_votes),
         });
+
         let plain = Electorate::of(self.votes.clone());
         let total = self.config.expected_votes.max(plain.total);
         Electorate {
@@ -119,12 +118,12 @@ pub enum TieBreaker {
     FirstOf(Vec<NodeId>),
 }
 
-/// What one member says about itself and the view that is being formed.
+/// One member's vote on the view that is being formed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ballot {
-    /// Its own votes, possibly with an assent.
+    /// Its own votes, possibly with the weight of an assent or a claim.
     pub votes: u32,
-    /// Its own idea of the whole cluster.
+    /// Its quorum configuration.
     pub config: QuorumConfig,
     /// It has been in a view with all votes since it started.
     pub seen_all: bool,
@@ -145,23 +144,28 @@ pub struct Verdict {
 
 /// Counts the ballots of a view's members.
 pub fn count(ballots: &BTreeMap<NodeId, Ballot>) -> Verdict {
-    // With the weights of those who assent or object.
-    let votes = ballots.values().map(|b| b.votes).fold(0, u32::saturating_add);
-    let expected = ballots.values().map(|b| b.config.expected_votes).max().unwrap_or(0).max(votes);
-    // More than half of what is expected. With two nodes and `two_node` one is enough, and the
-    // loser is found by fencing.
-    let two_node = expected <= 2 && ballots.values().all(|b| b.config.two_node);
-    let needed = if two_node { 1 } else { expected / 2 + 1 };
-    // Nobody assents who still waits for all.
-    let seen_all = votes >= expected || ballots.values().any(|b| b.seen_all);
-    let waiting = !seen_all && ballots.values().any(|b| b.config.wait_for_all);
-    // Without them.
-    let shown = ballots.values().map(|b| b.votes % ASSENT).fold(0, u32::saturating_add);
-    let listed = ballots.values().map(|b| b.config.expected_votes % ASSENT).max().unwrap_or(0);
+    let ballots = || ballots.values();
+
+    // These sums include the weights.
+    let votes = ballots().map(|it| it.votes).fold(0, u32::saturating_add);
+    let expected = ballots().map(|it| it.config.expected_votes).fold(votes, u32::max);
+
+    // With `two_node`, one vote is enough, and fencing decides between the two nodes.
+    let is_pair = expected <= 2 && ballots().all(|it| it.config.two_node);
+    let needed = if is_pair { 1 } else { expected / 2 + 1 };
+
+    // A member that still waits for all does not assent, so a weight cannot end the wait early.
+    let seen_all = votes >= expected || ballots().any(|it| it.seen_all);
+    let is_waiting = !seen_all && ballots().any(|it| it.config.wait_for_all);
+
+    // The view shows the numbers without the weights.
+    let plain_votes = ballots().map(|it| it.votes % ASSENT).fold(0, u32::saturating_add);
+    let plain_expected = ballots().map(|it| it.config.expected_votes % ASSENT);
+
     Verdict {
-        quorate: votes >= needed && !waiting,
-        votes: shown,
-        expected_votes: listed.max(shown),
+        quorate: votes >= needed && !is_waiting,
+        votes: plain_votes,
+        expected_votes: plain_expected.fold(plain_votes, u32::max),
         seen_all,
     }
 }

@@ -1,119 +1,124 @@
-//! Which nodes are to be the next ring: a pure function of facts that all of them share.
+//! Chooses the next ring, as a pure function of facts that all its members share.
 //!
-//! A ring needs a *clique*: nodes that all hear each other. Every node looks for the best clique
-//! that it belongs to itself. Since a node hears all members of such a clique, it knows
-//! everything that they know about each other, and since all of them rank cliques in the same way,
-//! the members of the best one choose the same. `docs/design/messaging.md` says why this ends.
+//! A ring must be a *clique*: every two of its members are linked. Each node searches for the best clique that it
+//! belongs to. It hears all members of such a clique, so it knows what they know about each other. All nodes rank
+//! cliques alike, so the members of the best one make the same choice. `docs/design/messaging.md` shows that this
+//! terminates.
 
 use super::nodeset::NodeSet;
 
-/// The search gives up improving after so many steps. Networks of up to twenty nodes do not need
-/// as many, whatever they look like, and neither do a hundred nodes with some broken pairs.
-const STEPS: u32 = 5_000;
+/// The search stops improving its result after so many steps. No network of up to twenty nodes needs as many, and
+/// neither do a hundred nodes with some broken links.
+const MAX_STEPS: u32 = 5_000;
 
-/// What a node knows about who could be in a ring with whom.
+/// What one node knows about the network. All lists are by index in the roster.
 #[derive(Clone, Debug)]
-pub struct Outlook {
+pub struct Topology {
     /// The node that chooses.
     pub me: usize,
     /// The votes of each node.
     pub votes: Vec<u32>,
-    /// For each node those that it could be in a ring with; the same from both sides.
+    /// For each node, those with which it could be in a ring. The relation is symmetric.
     pub links: Vec<NodeSet>,
-    /// The ring in which each node works now; the node alone if there is none.
+    /// The present ring of each node, or the node alone if it has none.
     pub rings: Vec<NodeSet>,
-    /// This node's ring, or what is left of it, is quorate: it grows, but nobody is given up for others.
-    pub keep: bool,
+    /// This node's ring, or what is left of it, has quorum. It may grow, but no member is dropped.
+    pub keeps_ring: bool,
 }
 
-impl Outlook {
-    /// The nodes that should be this node's next ring, or are its present one.
+impl Topology {
+    /// The nodes that should be this node's next ring. That may be its present one.
     ///
-    /// Of the cliques with this node that everybody in them would come to, the one with the most
-    /// votes; of equals the one with the lowest numbers.
-    pub fn choose(&self) -> NodeSet {
-        let mine = self.rings[self.me];
-        let base = if self.keep { mine } else { NodeSet::one(self.me) };
-        let common = |candidates: NodeSet, member: usize| candidates & self.links[member];
-        let mut candidates = base.iter().fold(self.links[self.me] - base, |rest, member| {
-            if member == self.me { rest } else { common(rest, member) }
-        });
+    /// Of the cliques that contain this node and that all their members would move to, it is the one with the most
+    /// votes. Ties go to the lowest node IDs.
+    pub fn best_ring(&self) -> NodeSet {
+        let present = self.rings[self.me];
+        let required = if self.keeps_ring { present } else { NodeSet::one(self.me) };
+
+        let mut candidates = self.links[self.me] - required;
+        for member in required.iter() {
+            candidates = candidates & self.links[member];
+        }
+
         loop {
-            let best = self.largest(base, candidates);
-            let unwilling: NodeSet = best.iter().filter(|node| !self.comes(*node, best)).collect();
+            let best = self.best_clique(required, candidates);
+            let unwilling = best.filter(|node| !self.would_move(node, best));
             if unwilling.is_empty() {
                 return best;
             }
             if unwilling.contains(self.me) {
-                return mine;
+                return present;
             }
-            // Nobody has a larger clique with this node to offer them.
+
+            // No other clique with this node has more votes to offer them.
             candidates = candidates - unwilling;
         }
     }
 
-    fn weight(&self, set: NodeSet) -> u64 {
-        set.iter().map(|node| u64::from(self.votes[node])).sum()
-    }
-
-    /// Whether a node gains by that ring: it brings its whole present ring along, or leaves it for
-    /// one with more votes.
-    fn comes(&self, node: usize, next: NodeSet) -> bool {
+    /// Whether a node would move to `next`: either with its whole present ring, or because `next` has more votes.
+    fn would_move(&self, node: usize, next: NodeSet) -> bool {
         let present = self.rings[node];
-        present.within(next) || self.weight(next) > self.weight(present)
+        present.is_subset(next) || next.votes(&self.votes) > present.votes(&self.votes)
     }
 
-    /// The best clique made of all of `base` and some of `candidates`, who all have links to `base`.
-    fn largest(&self, base: NodeSet, candidates: NodeSet) -> NodeSet {
-        let mut search = Search { outlook: self, best: None, steps: 0 };
-        search.extend(base, candidates);
-        search.best.map_or(base, |(_, set)| set)
+    /// The best clique of all `required` nodes and some `candidates`, each of which is linked with all required ones.
+    fn best_clique(&self, required: NodeSet, candidates: NodeSet) -> NodeSet {
+        let mut search = Search { topology: self, best: None, steps: 0 };
+        search.extend(required, candidates);
+        search.best.map_or(required, |(_, clique)| clique)
     }
 }
 
+/// A branch-and-bound search for the clique with the most votes.
 struct Search<'a> {
-    outlook: &'a Outlook,
+    topology: &'a Topology,
+    /// The best clique so far, after its votes.
     best: Option<(u64, NodeSet)>,
     steps: u32,
 }
 
 impl Search<'_> {
-    /// Tries every clique between `chosen` and `chosen | candidates`, those with low numbers first,
-    /// so that of equals the first found is the best.
+    /// Tries the cliques that consist of `chosen` and some `candidates`. Low indices come first, so that the first of
+    /// several equal cliques wins.
     fn extend(&mut self, chosen: NodeSet, candidates: NodeSet) {
         self.steps += 1;
-        let outlook = self.outlook;
-        let torn = |node: usize| !candidates.without(node).within(outlook.links[node]);
-        // Whoever has links to all others is in the best clique in any case.
-        let torn: NodeSet = candidates.iter().filter(|node| torn(*node)).collect();
-        let chosen = chosen | (candidates - torn);
-        let possible = outlook.weight(chosen) + self.bound(torn);
-        if self.best.is_some_and(|(votes, _)| possible <= votes) || self.steps > STEPS {
+        let Topology { links, votes, .. } = self.topology;
+
+        // A candidate that is linked with all others is in the best clique in any case.
+        let contested = candidates.filter(|node| !candidates.without(node).is_subset(links[node]));
+        let chosen = chosen | (candidates - contested);
+
+        let upper_bound = chosen.votes(votes) + self.upper_bound(contested);
+        let cannot_improve = self.best.is_some_and(|(best_votes, _)| upper_bound <= best_votes);
+        if cannot_improve || self.steps > MAX_STEPS {
             return;
         }
-        match torn.first() {
-            None => self.best = Some((possible, chosen)),
+
+        match contested.first() {
+            None => self.best = Some((upper_bound, chosen)),
             Some(node) => {
-                self.extend(chosen.with(node), torn & outlook.links[node]);
-                self.extend(chosen, torn.without(node));
+                self.extend(chosen.with(node), contested & links[node]);
+                self.extend(chosen, contested.without(node));
             }
         }
     }
 
-    /// More votes than this has no clique of these nodes: of a pair without a link one stays away.
-    fn bound(&self, mut nodes: NodeSet) -> u64 {
-        let votes = |node: usize| u64::from(self.outlook.votes[node]);
-        let mut sum = 0;
+    /// An upper bound for the votes of any clique of these nodes. Of two nodes without a link, only one can count.
+    fn upper_bound(&self, mut nodes: NodeSet) -> u64 {
+        let Topology { links, votes, .. } = self.topology;
+        let mut bound = 0;
+
         while let Some(node) = nodes.first() {
             nodes = nodes.without(node);
-            let apart = (nodes - self.outlook.links[node]).first();
-            sum += match apart {
-                Some(other) => votes(node).max(votes(other)),
-                None => votes(node),
-            };
-            nodes = apart.map_or(nodes, |other| nodes.without(other));
+            let mut most_votes = votes[node];
+
+            if let Some(unlinked) = (nodes - links[node]).first() {
+                nodes = nodes.without(unlinked);
+                most_votes = most_votes.max(votes[unlinked]);
+            }
+            bound += u64::from(most_votes);
         }
-        sum
+        bound
     }
 }
 
@@ -158,11 +163,11 @@ mod tests {
         }
 
         fn whole(&self, set: NodeSet) -> bool {
-            set.iter().all(|node| set.without(node).within(self.links[node]))
+            set.iter().all(|node| set.without(node).is_subset(self.links[node]))
         }
 
         /// What a node that hears only its neighbours can know.
-        fn outlook(&self, me: usize) -> Outlook {
+        fn topology(&self, me: usize) -> Topology {
             let near = self.links[me].with(me);
             let known = |node: usize| {
                 if near.contains(node) { self.links[node] & near } else { NodeSet::default() }
@@ -170,18 +175,18 @@ mod tests {
             let closed = |node: usize, other: usize| {
                 // Members of a quorate ring take only those in whom all of them hear.
                 let ring = self.rings[node];
-                self.quorate(ring) && !ring.contains(other) && !ring.within(self.links[other])
+                self.quorate(ring) && !ring.contains(other) && !ring.is_subset(self.links[other])
             };
             let links = (0..self.links.len()).map(|node| {
                 let open = |other: &usize| !closed(node, *other) && !closed(*other, node);
                 known(node).iter().filter(open).collect()
             });
-            Outlook {
+            Topology {
                 me,
                 votes: vec![1; self.links.len()],
                 links: links.collect(),
                 rings: self.rings.clone(),
-                keep: self.quorate(self.rings[me]),
+                keeps_ring: self.quorate(self.rings[me]),
             }
         }
 
@@ -189,7 +194,7 @@ mod tests {
         fn settle(&mut self) {
             for _ in 0..self.links.len() * 2 {
                 let choices: Vec<NodeSet> =
-                    (0..self.links.len()).map(|node| self.outlook(node).choose()).collect();
+                    (0..self.links.len()).map(|node| self.topology(node).best_ring()).collect();
                 let agreed = |node: &usize| {
                     let set = choices[*node];
                     set != self.rings[*node] && set.iter().all(|other| choices[other] == set)
@@ -274,8 +279,8 @@ mod tests {
     #[test]
     fn many_nodes_with_a_few_broken_pairs_are_no_effort() {
         let broken: Vec<(usize, usize)> = (0..40).map(|node| (node, node + 60)).collect();
-        let outlook = Net::new(128, &broken).outlook(0);
-        assert_eq!(outlook.choose().iter().count(), 88);
+        let topology = Net::new(128, &broken).topology(0);
+        assert_eq!(topology.best_ring().iter().count(), 88);
     }
 
     #[test]
@@ -292,10 +297,10 @@ mod tests {
                 }
             }
             let net = Net::new(20, &broken);
-            let outlook = net.outlook(0);
-            let mut search = Search { outlook: &outlook, best: None, steps: 0 };
+            let topology = net.topology(0);
+            let mut search = Search { topology: &topology, best: None, steps: 0 };
             search.extend(NodeSet::one(0), net.links[0]);
-            assert!(search.steps < STEPS, "{share} %: {}", search.steps);
+            assert!(search.steps < MAX_STEPS, "{share} %: {}", search.steps);
         }
     }
 }

@@ -1,69 +1,71 @@
-//! The ordered stream on its way up: packets into the window, messages out of it.
+//! Receiving data packets, and delivering their messages to the application in the agreed order.
 
 use bytes::Bytes;
 
-use super::pack::Unpacked;
-use super::ring::{Proof, Ring, State};
+use super::buffer::StoredPacket;
+use super::pack::{Packed, Unpacked};
+use super::ring::Ring;
+use super::state::{Confirmation, State};
 use super::types::Effect;
-use super::window::Slot;
 use super::wire::Data;
 use crate::group::NodeId;
+use crate::invariant;
 
 impl Ring {
-    /// A packet of the ordered stream came in.
     pub(super) fn on_data(&mut self, data: Data) {
         let Data { ring, seq, sender, recovered, payload } = data;
-        let slot = Slot { sender, recovered, payload };
+        let packet = StoredPacket { sender, recovered, payload };
+
         match &mut self.state {
-            State::Operational if ring == self.circle.id => {
-                if seq > self.circle.last_seq {
-                    self.circle.resend = None;
-                }
-                if self.circle.window.insert(seq, slot) {
+            State::Operational if ring == self.current.id => {
+                if self.current.receive(seq, packet) {
                     self.deliver();
                 }
             }
-            State::Gather(_) if ring == self.circle.id => {
-                self.circle.window.insert(seq, slot);
+            // The packet is delivered at the end of Recovery.
+            State::Gather(_) if ring == self.current.id => {
+                self.current.packets.insert(seq, packet);
             }
-            State::Recovery(recovery) if ring == recovery.circle.id => {
-                recovery.resend = None;
-                if seq > recovery.circle.last_seq {
-                    recovery.circle.resend = None;
-                }
-                if let Some((old, place)) = recovered
-                    && old == self.circle.id
+            State::Recovery(recovery) if ring == recovery.new_ring.id => {
+                // The new ring's token has started, so the commit token has completed its rotations.
+                recovery.commit_retransmission = None;
+
+                if let Some((old_ring, old_seq)) = recovered
+                    && old_ring == self.current.id
                 {
-                    let old = Slot { recovered: None, ..slot.clone() };
-                    self.circle.window.insert(place, old);
+                    let original = StoredPacket { recovered: None, ..packet.clone() };
+                    self.current.packets.insert(old_seq, original);
                 }
-                recovery.circle.window.insert(seq, slot);
+                recovery.new_ring.receive(seq, packet);
             }
-            // Once this node has said what it has of its old ring, that must not change.
+            // From Commit on, the old ring's own packets are ignored. The commit token lists what this node has, and
+            // the other members rely on that.
             State::Operational | State::Gather(_) | State::Commit(_) | State::Recovery(_) => {}
         }
     }
 
-    /// Hands up everything that is in order.
+    /// Delivers the installed ring's packets, up to the first gap.
     pub(super) fn deliver(&mut self) {
-        if self.proof != Proof::Given {
+        if self.confirmation != Confirmation::Confirmed {
             return;
         }
-        while let Some(slot) = self.circle.window.get(self.delivered.next()) {
-            let (sender, payload) = (slot.sender, slot.payload.clone());
-            let recovered = slot.recovered.is_some();
+
+        while let Some(packet) = self.current.packets.get(self.delivered.next()) {
             self.delivered = self.delivered.next();
-            if !recovered {
-                self.deliver_payload(sender, payload);
+
+            // A recovered packet belongs to an old ring, and was delivered with that.
+            if packet.recovered.is_none() {
+                self.deliver_payload(packet.sender, packet.payload.clone());
             }
         }
     }
 
-    /// Hands up the messages that end in a payload.
+    /// Delivers the messages that end in this payload.
     pub(super) fn deliver_payload(&mut self, from: NodeId, payload: Bytes) {
-        let mut out = Vec::new();
-        self.reassembly.unpack(from, payload, &mut out);
-        for item in out {
+        let mut completed = Vec::new();
+        self.reassembly.unpack(from, payload, &mut completed);
+
+        for item in completed {
             match item {
                 Unpacked::Message(data) => {
                     self.counters.delivered += 1;
@@ -72,28 +74,34 @@ impl Ring {
                 Unpacked::Leave => {
                     self.left.insert(from);
                     if from == self.config.me {
-                        self.leave_at = Some(self.delivered);
+                        self.leave_seq = Some(self.delivered);
                     }
                 }
             }
         }
     }
 
-    /// Orders everything at once: there is nobody to agree with.
-    pub(super) fn order_alone(&mut self) {
-        while !self.congested
-            && let Some(packed) = self.outbox.pack(self.payload())
-        {
+    /// Orders and delivers the queued messages of a singleton ring, which needs no token.
+    pub(super) fn deliver_own_messages(&mut self) {
+        if !invariant!(self.current.is_singleton(), "messages are ordered without the token") {
+            return self.fail();
+        }
+        if self.congested {
+            return;
+        }
+
+        while let Some(packed) = self.outbox.pack(self.max_payload()) {
             self.delivered = self.delivered.next();
-            self.count_ordered(packed.messages, packed.bytes);
+            self.report_ordered(&packed);
             self.deliver_payload(self.config.me, packed.payload);
         }
     }
 
-    pub(super) fn count_ordered(&mut self, messages: usize, bytes: usize) {
-        if messages > 0 {
-            self.counters.sent += messages as u64;
-            self.effects.push(Effect::Ordered { messages, bytes });
+    /// Reports the messages that have left the queue with this payload.
+    pub(super) fn report_ordered(&mut self, packed: &Packed) {
+        if packed.messages > 0 {
+            self.counters.sent += packed.messages as u64;
+            self.effects.push(Effect::Ordered { messages: packed.messages, bytes: packed.bytes });
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Sets of listed nodes, small enough to be copied: membership is arithmetic over them.
+//! Sets of nodes as bit masks, since the failure detector computes with them for every probe.
 
 use std::collections::BTreeSet;
 use std::ops::{BitAnd, BitOr, Sub};
@@ -6,46 +6,48 @@ use std::ops::{BitAnd, BitOr, Sub};
 use super::wire::MAX_NODES;
 use crate::group::NodeId;
 
-/// The node list in ascending order. A node's place in it is its bit in a [`NodeSet`].
+/// The node list in ascending order. A node's index in it is its bit in a [`NodeSet`].
 #[derive(Clone, Debug)]
 pub struct Roster(Vec<NodeId>);
 
-/// Where the places of a roster are in another one.
+/// Translates the indices of one roster into those of the next.
 #[derive(Debug)]
-pub struct Moves {
-    to: Vec<Option<usize>>,
-    places: usize,
+pub struct Reindexing {
+    /// For each old index the new one, unless the node has been removed.
+    new_indices: Vec<Option<usize>>,
+    new_len: usize,
 }
 
-impl Moves {
+impl Reindexing {
     /// From one roster to the next.
-    pub fn between(old: &Roster, new: &Roster) -> Moves {
-        Moves { to: old.0.iter().map(|node| new.place(*node)).collect(), places: new.len() }
+    pub fn between(old: &Roster, new: &Roster) -> Reindexing {
+        let new_indices = old.0.iter().map(|node| new.index(*node)).collect();
+        Reindexing { new_indices, new_len: new.len() }
     }
 
-    /// The same nodes in their new places.
+    /// The same nodes with their new indices.
     pub fn set(&self, set: NodeSet) -> NodeSet {
-        set.iter().filter_map(|place| self.to.get(place).copied().flatten()).collect()
+        set.iter().filter_map(|index| self.new_indices.get(index).copied().flatten()).collect()
     }
 
-    /// What is kept for each node, in its new place; `fresh` is for who had none.
+    /// Rearranges a list that has an item for each node. `fresh` creates the items of added nodes.
     pub fn list<T>(&self, old: Vec<T>, fresh: impl Fn() -> T) -> Vec<T> {
-        let mut new: Vec<T> = (0..self.places).map(|_| fresh()).collect();
-        for (item, place) in old.into_iter().zip(&self.to) {
-            if let Some(place) = place {
-                new[*place] = item;
+        let mut new: Vec<T> = (0..self.new_len).map(|_| fresh()).collect();
+        for (item, index) in old.into_iter().zip(&self.new_indices) {
+            if let Some(index) = index {
+                new[*index] = item;
             }
         }
         new
     }
 }
 
-/// Places of a [`Roster`].
+/// A set of indices of a [`Roster`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct NodeSet(u128);
 
 impl Roster {
-    /// The listed nodes; more than the wire can name are left out.
+    /// The listed nodes; those beyond [`MAX_NODES`] are left out.
     pub fn new(nodes: impl Iterator<Item = NodeId>) -> Roster {
         let sorted: BTreeSet<NodeId> = nodes.collect();
         Roster(sorted.into_iter().take(MAX_NODES).collect())
@@ -56,8 +58,8 @@ impl Roster {
         self.0.len()
     }
 
-    /// A node's place, if it is listed.
-    pub fn place(&self, node: NodeId) -> Option<usize> {
+    /// A node's index, if it is listed.
+    pub fn index(&self, node: NodeId) -> Option<usize> {
         // Nearly all clusters number their nodes from 1 without gaps.
         let usual = (node.0 as usize).wrapping_sub(1);
         if self.0.get(usual) == Some(&node) {
@@ -67,19 +69,19 @@ impl Roster {
         }
     }
 
-    /// The node at a place.
-    pub fn node(&self, place: usize) -> NodeId {
-        self.0[place]
+    /// The node at a index.
+    pub fn node(&self, index: usize) -> NodeId {
+        self.0[index]
     }
 
     /// The listed ones of these nodes.
     pub fn set<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeId>) -> NodeSet {
-        nodes.into_iter().filter_map(|node| self.place(*node)).collect()
+        nodes.into_iter().filter_map(|node| self.index(*node)).collect()
     }
 
     /// The nodes of a set.
     pub fn nodes(&self, set: NodeSet) -> BTreeSet<NodeId> {
-        set.iter().map(|place| self.0[place]).collect()
+        set.iter().map(|index| self.0[index]).collect()
     }
 
     /// Every listed node.
@@ -90,23 +92,33 @@ impl Roster {
 
 impl NodeSet {
     /// One node.
-    pub fn one(place: usize) -> NodeSet {
-        NodeSet(1 << place)
+    pub fn one(index: usize) -> NodeSet {
+        NodeSet(1 << index)
     }
 
     /// Whether a node is in it.
-    pub fn contains(self, place: usize) -> bool {
-        self.0 >> place & 1 == 1
+    pub fn contains(self, index: usize) -> bool {
+        self.0 >> index & 1 == 1
     }
 
-    /// Whether there is nobody in it.
+    /// Whether it has no node.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
     /// Whether all of these are in `other`.
-    pub fn within(self, other: NodeSet) -> bool {
+    pub fn is_subset(self, other: NodeSet) -> bool {
         self.0 & !other.0 == 0
+    }
+
+    /// Whether any of these is in `other`.
+    pub fn intersects(self, other: NodeSet) -> bool {
+        self.0 & other.0 != 0
+    }
+
+    /// The sum of these nodes' votes, which are given by index.
+    pub fn votes(self, votes: &[u32]) -> u64 {
+        self.iter().map(|index| u64::from(votes[index])).sum()
     }
 
     /// The lowest node.
@@ -114,32 +126,46 @@ impl NodeSet {
         (self.0 != 0).then(|| self.0.trailing_zeros() as usize)
     }
 
-    /// The places in ascending order.
+    /// The indices in ascending order.
     pub fn iter(self) -> impl Iterator<Item = usize> {
         let mut rest = self;
         std::iter::from_fn(move || {
-            let place = rest.first()?;
+            let index = rest.first()?;
             rest.0 &= rest.0 - 1;
-            Some(place)
+            Some(index)
         })
+    }
+
+    /// Every pair of these nodes once, with the lower one first.
+    pub fn pairs(self) -> impl Iterator<Item = (usize, usize)> {
+        self.iter().flat_map(move |low| {
+            let higher = NodeSet(self.0 & (u128::MAX << low)).without(low);
+            higher.iter().map(move |high| (low, high))
+        })
+    }
+
+    /// The nodes that satisfy a condition.
+    #[must_use]
+    pub fn filter(self, condition: impl Fn(usize) -> bool) -> NodeSet {
+        self.iter().filter(|index| condition(*index)).collect()
     }
 
     /// With one more node.
     #[must_use]
-    pub fn with(self, place: usize) -> NodeSet {
-        self | NodeSet::one(place)
+    pub fn with(self, index: usize) -> NodeSet {
+        self | NodeSet::one(index)
     }
 
     /// Without a node.
     #[must_use]
-    pub fn without(self, place: usize) -> NodeSet {
-        self - NodeSet::one(place)
+    pub fn without(self, index: usize) -> NodeSet {
+        self - NodeSet::one(index)
     }
 }
 
 impl FromIterator<usize> for NodeSet {
-    fn from_iter<I: IntoIterator<Item = usize>>(places: I) -> NodeSet {
-        places.into_iter().fold(NodeSet::default(), NodeSet::with)
+    fn from_iter<I: IntoIterator<Item = usize>>(indices: I) -> NodeSet {
+        indices.into_iter().fold(NodeSet::default(), NodeSet::with)
     }
 }
 
@@ -172,11 +198,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everybody_keeps_what_is_known_in_another_place() {
+    fn every_node_keeps_its_data_under_its_new_index() {
         let roster = |nodes: &[u32]| Roster::new(nodes.iter().map(|n| NodeId(*n)));
         let (old, new) = (roster(&[2, 3, 5]), roster(&[1, 2, 5, 9]));
-        let moves = Moves::between(&old, &new);
-        assert_eq!(moves.set(old.all()), new.set(&[NodeId(2), NodeId(5)]));
-        assert_eq!(moves.list(vec!['b', 'c', 'e'], || '-'), ['-', 'b', 'e', '-']);
+        let reindexing = Reindexing::between(&old, &new);
+        assert_eq!(reindexing.set(old.all()), new.set(&[NodeId(2), NodeId(5)]));
+        assert_eq!(reindexing.list(vec!['b', 'c', 'e'], || '-'), ['-', 'b', 'e', '-']);
     }
 }

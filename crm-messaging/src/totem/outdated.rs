@@ -27,13 +27,13 @@ impl Ring {
     ///
     /// Only a full-size probe has the sender's level. No node is accepted before such a probe has arrived.
     pub(super) fn check_level(&mut self, from: NodeId, probe: &Probe, now: Time) {
-        if probe.padding == 0 {
+        if !probe.is_full_size() {
             return;
         }
 
         if probe.level == 0 {
             self.outdated.insert(from, now);
-            self.detector.gone(from);
+            self.detector.exclude_incarnation(from);
         } else {
             self.outdated.remove(&from);
         }
@@ -44,13 +44,13 @@ impl Ring {
         self.outdated.retain(|_, heard_at| now.since(*heard_at) < FORGET_AFTER);
 
         // A ballot must not change while a ring is being formed.
-        if self.working().is_none() {
+        if !self.is_operational() {
             return;
         }
 
         self.register.set_outdated_nodes(&self.outdated_nodes());
         if self.quorate && self.register.yields_to_outdated_nodes() {
-            self.gather(now);
+            self.enter_gather(now);
         }
     }
 }
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
     use crate::group::RingId;
     use crate::quorum::QuorumConfig;
-    use crate::totem::wire::{Heard, LEVEL, Packet};
+    use crate::totem::wire::{Contact, LEVEL, Packet};
     use crate::totem::{Effect, Incarnation, RingConfig, Timing};
 
     const ME: NodeId = NodeId(1);
@@ -122,7 +122,12 @@ mod tests {
             ring: RingId { seq: 1, representative: PEER },
             operational: true,
             members: vec![PEER],
-            heard: vec![Heard { node: ME, age: Duration::ZERO, wanted: true, refused: false }],
+            contacts: vec![Contact {
+                node: ME,
+                age: Duration::ZERO,
+                accepted: true,
+                refused: false,
+            }],
             padding: 100,
             statement: Bytes::new(),
             level,

@@ -1,8 +1,8 @@
-//! Messages in packets: small ones share a packet, large ones are cut.
+//! Packing and fragmentation: small messages share a packet, and large ones are split.
 //!
-//! A payload is a row of chunks: flags, length, for the first of several chunks the length of the
-//! whole message, then the bytes. A chunk without flags ends the payload; it fills packets up, so
-//! that packets of a stream have one size and can be sent in one call.
+//! A payload is a sequence of *chunks*. Each has flags, its length, the total length of the message if it is the first
+//! of several, and the bytes. Zeros end the payload. They pad the packets of a stream to one size, so that a single
+//! system call can send them.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,23 +13,27 @@ use crate::group::NodeId;
 const FIRST: u8 = 1;
 const LAST: u8 = 2;
 const LEAVE: u8 = 4;
+/// The size of a chunk's flags and length.
 const HEADER: usize = 3;
+/// The size of the total length.
 const TOTAL: usize = 4;
+/// A smaller fragment is not worth its header.
+const MIN_FRAGMENT: usize = 16;
 /// A larger message begins only when the receivers have room for it; see [`Reassembly::has_room`].
 const LARGE: usize = 1 << 20;
 /// So many payloads share an allocation at most.
 const SHARING: u32 = 32;
 
-/// What a chunk's end completes.
+/// What a chunk completes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unpacked {
     /// A message.
     Message(Bytes),
-    /// The sender leaves after this.
+    /// The sender announces that it leaves.
     Leave,
 }
 
-/// Messages on their way into packets.
+/// The messages that wait to be ordered: the paper's new message queue.
 #[derive(Debug, Default)]
 pub struct Outbox {
     queue: VecDeque<Bytes>,
@@ -37,8 +41,9 @@ pub struct Outbox {
     bytes: usize,
     /// How much of the first message is in packets already.
     begun: usize,
-    leave: bool,
-    left: bool,
+    /// This node leaves, and announces that after its last message.
+    is_leaving: bool,
+    has_announced: bool,
     /// Memory for the next payloads.
     spare: BytesMut,
 }
@@ -61,14 +66,18 @@ impl Outbox {
         self.queue.push_back(data);
     }
 
-    /// Says, after everything queued, that this node leaves.
+    /// Announces after all queued messages that this node leaves.
     pub fn leave(&mut self) {
-        self.leave = true;
+        self.is_leaving = true;
     }
 
     /// Whether there is nothing to send.
     pub fn is_empty(&self) -> bool {
-        self.queue.is_empty() && (!self.leave || self.left)
+        self.queue.is_empty() && !self.must_announce()
+    }
+
+    fn must_announce(&self) -> bool {
+        self.is_leaving && !self.has_announced
     }
 
     /// Whether the next message is a large one that has not begun.
@@ -76,22 +85,22 @@ impl Outbox {
         self.begun == 0 && self.queue.front().is_some_and(|message| message.len() > LARGE)
     }
 
-    /// About how many packets of that payload wait.
+    /// Roughly how many payloads of this size the queue will fill.
     pub fn packets(&self, size: usize) -> u32 {
         if self.needs_room() {
             // It must not take a share of the window from the messages that it waits for.
             return 1;
         }
+
         let bytes = self.bytes - self.begun + self.queue.len() * HEADER;
-        let leave = usize::from(self.leave && !self.left);
-        u32::try_from(bytes.div_ceil(size.max(1)).max(leave)).unwrap_or(u32::MAX)
+        let packets = bytes.div_ceil(size.max(1)).max(usize::from(self.must_announce()));
+        u32::try_from(packets).unwrap_or(u32::MAX)
     }
 
-    /// After a change of members: a message that was only partly sent starts again, because new
-    /// members have not seen its begin; so does the word of leaving.
+    /// Starts a partly sent message again, and repeats the announcement of leaving, for the members of a new ring.
     pub fn rewind(&mut self) {
         self.begun = 0;
-        self.left = false;
+        self.has_announced = false;
     }
 
     /// Fills the next payload, at most `size` bytes. A large message begins only at the start of a payload, so
@@ -100,56 +109,73 @@ impl Outbox {
         if self.is_empty() {
             return None;
         }
-        if self.spare.capacity() < size {
-            self.spare =
-                BytesMut::with_capacity(size * self.packets(size).clamp(1, SHARING) as usize);
-        }
-        let rest = self.spare.split_off(size);
-        let mut payload = std::mem::replace(&mut self.spare, rest);
-        let (mut messages, mut bytes) = (0, 0);
-        while let Some(message) = self.queue.front() {
-            if self.needs_room() && !payload.is_empty() {
-                break;
-            }
-            let room = size - payload.len();
-            let rest = message.len() - self.begun;
-            let whole = self.begun == 0 && HEADER + rest <= room;
-            let header = if self.begun == 0 && !whole { HEADER + TOTAL } else { HEADER };
-            // A tiny piece of a message is not worth its header.
-            if !whole && room < header + rest.min(16) {
-                break;
-            }
-            let take = rest.min(room - header).min(usize::from(u16::MAX));
-            let first = if self.begun == 0 { FIRST } else { 0 };
-            let last = if take == rest { LAST } else { 0 };
-            payload.put_u8(first | last);
-            payload.put_u16_le(take as u16);
-            if first != 0 && last == 0 {
-                payload.put_u32_le(message.len() as u32);
-            }
-            payload.put_slice(&message[self.begun..self.begun + take]);
-            self.begun += take;
-            if last != 0 {
-                messages += 1;
-                bytes += message.len();
+
+        let mut payload = self.allocate(size);
+        let mut messages = 0;
+        let mut bytes = 0;
+
+        while payload.is_empty() || !self.needs_room() {
+            let Some(is_complete) = self.put_chunk(&mut payload, size) else { break };
+
+            if is_complete && let Some(message) = self.queue.pop_front() {
                 self.bytes -= message.len();
                 self.begun = 0;
-                self.queue.pop_front();
+                messages += 1;
+                bytes += message.len();
             }
         }
-        if self.queue.is_empty() {
-            if self.leave && !self.left && size - payload.len() >= HEADER {
-                payload.put_slice(&[FIRST | LAST | LEAVE, 0, 0]);
-                self.left = true;
-            }
-        } else {
+
+        if !self.queue.is_empty() {
             payload.resize(size, 0);
+        } else if self.must_announce() && size - payload.len() >= HEADER {
+            payload.put_slice(&[FIRST | LAST | LEAVE, 0, 0]);
+            self.has_announced = true;
         }
         Some(Packed { payload: payload.freeze(), messages, bytes })
     }
+
+    /// An empty buffer for one payload.
+    fn allocate(&mut self, size: usize) -> BytesMut {
+        if self.spare.capacity() < size {
+            let payloads = self.packets(size).clamp(1, SHARING) as usize;
+            self.spare = BytesMut::with_capacity(size * payloads);
+        }
+
+        let rest = self.spare.split_off(size);
+        std::mem::replace(&mut self.spare, rest)
+    }
+
+    /// Appends the next chunk of the first message, if there is one that fits. Returns whether it ends the message.
+    fn put_chunk(&mut self, payload: &mut BytesMut, size: usize) -> Option<bool> {
+        let message = self.queue.front()?;
+        let unsent = &message[self.begun..];
+        let room = size - payload.len();
+
+        let is_first = self.begun == 0;
+        let fits_whole = is_first && HEADER + unsent.len() <= room;
+        let header = if is_first && !fits_whole { HEADER + TOTAL } else { HEADER };
+        if !fits_whole && room < header + unsent.len().min(MIN_FRAGMENT) {
+            return None;
+        }
+
+        let length = unsent.len().min(room - header).min(usize::from(u16::MAX));
+        let is_last = length == unsent.len();
+        let first_flag = if is_first { FIRST } else { 0 };
+        let last_flag = if is_last { LAST } else { 0 };
+
+        payload.put_u8(first_flag | last_flag);
+        payload.put_u16_le(length as u16);
+        if is_first && !is_last {
+            payload.put_u32_le(message.len() as u32);
+        }
+        payload.put_slice(&unsent[..length]);
+
+        self.begun += length;
+        Some(is_last)
+    }
 }
 
-/// Messages on their way out of packets.
+/// Reassembles the messages of all senders.
 #[derive(Debug)]
 pub struct Reassembly {
     partial: BTreeMap<NodeId, Partial>,
@@ -169,7 +195,7 @@ impl Reassembly {
         Reassembly { partial: BTreeMap::new(), limit }
     }
 
-    /// After a change of members: whoever has begun a message begins again.
+    /// Drops the incomplete messages. Their senders start them again in the new ring.
     pub fn clear(&mut self) {
         self.partial.clear();
     }
@@ -179,18 +205,20 @@ impl Reassembly {
         self.partial.values().map(|partial| partial.total).sum()
     }
 
-    /// Whether another large message may begin at this place of the order. All members have the same unfinished
+    /// Whether another large message may begin at this point of the order. All members have the same unfinished
     /// messages there, so a sender that asks its own copy bounds the memory of everybody.
     pub fn has_room(&self) -> bool {
         self.reserved() < self.limit
     }
 
-    /// Reads the chunks of a payload in order. What makes no sense ends it; what came before stays.
+    /// Reads the chunks of a payload in order. A malformed chunk ends it, and those before it stay valid.
     pub fn unpack(&mut self, sender: NodeId, mut payload: Bytes, out: &mut Vec<Unpacked>) {
         while payload.len() >= HEADER {
             let flags = payload.get_u8();
             let length = usize::from(payload.get_u16_le());
-            let (first, last) = (flags & FIRST != 0, flags & LAST != 0);
+            let first = flags & FIRST != 0;
+            let last = flags & LAST != 0;
+
             if flags & LEAVE != 0 {
                 out.push(Unpacked::Leave);
                 continue;
@@ -198,6 +226,7 @@ impl Reassembly {
             if flags == 0 && length == 0 {
                 return;
             }
+
             if first && !last {
                 let Ok(total) = payload.try_get_u32_le() else { return };
                 let total = total as usize;
@@ -207,6 +236,7 @@ impl Reassembly {
                     self.partial.insert(sender, Partial { bytes, total });
                 }
             }
+
             if payload.len() < length {
                 return;
             }
@@ -220,12 +250,13 @@ impl Reassembly {
     }
 
     fn append(&mut self, sender: NodeId, chunk: &[u8], last: bool, out: &mut Vec<Unpacked>) {
-        // Without a begin it is the rest of something that was dropped.
+        // Without a first chunk, this is the rest of a message that was dropped.
         let Some(Partial { bytes, total }) = self.partial.get_mut(&sender) else { return };
         if bytes.len() + chunk.len() > *total {
             self.partial.remove(&sender);
             return;
         }
+
         bytes.extend_from_slice(chunk);
         if last
             && let Some(Partial { bytes, total }) = self.partial.remove(&sender)

@@ -1,230 +1,215 @@
-//! The state machine: what comes in, and the parts that every state shares.
+//! One node's instance of the protocol: its variables, and the dispatch of packets and timeouts.
 //!
-//! [`Ring`] is told packets, messages to send and the time; it answers with [`Effect`]s. It reads
-//! no clock and keeps nothing between calls but its fields, so a test can drive many of them.
+//! [`Ring`] reads no clock and does no input or output, so a simulation can drive many instances. The handlers are in
+//! the modules that [`super`] lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::circle::{Circle, Resend};
-use super::detect::Detector;
-use super::gather::{Choice, Gather, Opinion};
+use super::detector::Detector;
 use super::nodeset::{NodeSet, Roster};
 use super::pack::{Outbox, Reassembly};
 use super::parts::Assemblies;
-use super::recovery::{Forming, Recovery};
+use super::state::{Confirmation, Proposal, ReceivedJoin, State};
 use super::suspect::Suspect;
 use super::timing::Timing;
-use super::types::{Effect, Incarnation, RingConfig, Seq, Target, Time};
-use super::wire::{Packet, WireError};
+use super::token_ring::TokenRing;
+use super::types::{Counters, Effect, Incarnation, RingConfig, Seq, Target, Time};
+use super::wire::{DATA_OVERHEAD, Packet, WireError};
 use crate::engine::MAX_MESSAGE;
 use crate::group::{NodeId, RingId, Takeover, View};
 use crate::invariant;
 use crate::quorum::{self, Register};
 
-/// Ring numbers that are stored ahead, so that the disk is seldom waited for.
+/// How many ring sequence numbers one write to the disk reserves.
 pub const RESERVE: u64 = 1000;
-/// How long after new times were taken everybody is sure to have them.
+/// The time within which all nodes adopt new timeouts.
 pub const CHANGE: Duration = Duration::from_secs(10);
-/// After a pause of this length, packets in the sockets are too old to show that their senders are still reachable.
-const STALE: Duration = Duration::from_millis(300);
 
-/// Where the protocol is.
-#[derive(Debug)]
-pub(super) enum State {
-    /// The ring works.
-    Operational,
-    /// Looking for an agreement on members.
-    Gather(Gather),
-    /// The agreement goes round.
-    Commit(Forming),
-    /// Members of the new ring bring each other up to date.
-    Recovery(Box<Recovery>),
-}
-
-/// Whether the installed ring is known to stand. After a pause it may have gone on without this
-/// node, so nothing is ordered or delivered before the token has been at every member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Proof {
-    /// It is.
-    Given,
-    /// The token has not been here since the pause.
-    Wanted,
-    /// It has, and left with that hop number.
-    Asked(u64),
-}
-
-/// What the protocol counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counters {
-    /// Messages handed up.
-    pub delivered: u64,
-    /// Own messages ordered.
-    pub sent: u64,
-    /// Packets sent again.
-    pub retransmitted: u64,
-    /// Tokens received.
-    pub tokens: u64,
-    /// Views installed.
-    pub views: u64,
-    /// Times this node began to gather.
-    pub gathers: u64,
-    /// The token's last way round the ring.
-    pub rotation: Duration,
-}
-
-/// One node's part of the ring.
+/// One node's instance of the ring protocol.
 #[derive(Debug)]
 pub struct Ring {
     pub(super) config: RingConfig,
     pub(super) state: State,
-    /// The node list. Its own `config.nodes` has members beside that are not listed any more.
-    pub(super) listed: BTreeMap<NodeId, u32>,
-    /// The installed ring.
-    pub(super) circle: Circle,
-    pub(super) incarnations: BTreeMap<NodeId, Incarnation>,
-    /// Its verdict.
-    pub(super) quorate: bool,
-    /// Whom this node would have in its next ring if a quorum device agreed, and since when it waits.
-    pub(super) undecided: Option<(NodeSet, Time)>,
-    pub(super) proof: Proof,
-    /// When the installed ring came together.
-    pub(super) since: Time,
-    pub(super) delivered: Seq,
-    pub(super) outbox: Outbox,
-    pub(super) reassembly: Reassembly,
-    /// Members whose word of leaving was delivered.
-    pub(super) left: BTreeSet<NodeId>,
-    /// Members whose new daemon another member has heard.
-    pub(super) replaced: BTreeSet<NodeId>,
-    pub(super) detector: Detector,
-    /// The members that are suspected.
-    pub(super) suspects: BTreeMap<NodeId, Suspect>,
-    pub(super) roster: Roster,
-    /// This node's place in the roster.
-    pub(super) me: usize,
-    /// Whom this node would have as its next ring, if that is to be another one, and how often it
-    /// has changed its mind.
-    pub(super) choice: Option<Choice>,
-    pub(super) attempt: u64,
-    /// What the others have said, by their places.
-    pub(super) opinions: Vec<Opinion>,
-    /// The agreement on its way round, and whether all its members take it in parts.
-    pub(super) assemblies: Assemblies,
-    pub(super) in_parts: bool,
-    /// The highest ring number heard of.
-    pub(super) known_ring: u64,
-    /// The highest ring number this node has taken part in.
-    pub(super) max_ring: u64,
-    pub(super) reserved: u64,
-    reserving: u64,
-    /// Who counts for quorum.
-    pub(super) register: Register,
-    /// As set by the layer above; see [`Ring::set_takeover`].
-    pub(super) takeover: Takeover,
-    pub(super) congested: bool,
-    /// Other times were taken: when they alone hold.
-    pub(super) changing: Option<(Time, Timing)>,
-    /// When each outdated node last sent a full-size probe.
-    pub(super) outdated: BTreeMap<NodeId, Time>,
-    pub(super) next_probe: Time,
-    /// From then on probes come more seldom, unless something is amiss meanwhile.
-    pub(super) calm_from: Time,
-    /// Probes until the next one of full size.
-    pub(super) small_probes: u32,
-    pub(super) next_judgement: Time,
-    /// Since when there is somebody to merge with.
-    pub(super) merge_since: Option<Time>,
-    /// Until then survivors that have a majority wait for others, so that a node that is back at once costs one view
-    /// and not two. Nothing is delivered meanwhile.
-    pub(super) patient_until: Time,
-    pub(super) wake_at: Option<Time>,
-    /// This node leaves: when it goes without waiting for the others any longer, and the place of
-    /// its word in the order.
-    pub(super) leaving: Option<Time>,
-    pub(super) leave_at: Option<Seq>,
     stopped: bool,
     pub(super) effects: Vec<Effect>,
-    /// See [`Counters`].
+    /// Statistics for monitoring.
     pub counters: Counters,
+
+    // The nodes.
+    /// The node list. `config.nodes` also has the removed nodes that are still members or voters.
+    pub(super) listed: BTreeMap<NodeId, u32>,
+    /// Assigns an index to each node of `config.nodes`.
+    pub(super) roster: Roster,
+    /// This node's index in the roster.
+    pub(super) me: usize,
+
+    // The installed ring. It stays in place, as the old ring, until Recovery installs the next one.
+    pub(super) current: TokenRing,
+    pub(super) installed_at: Time,
+    /// The incarnations with which its members entered it.
+    pub(super) incarnations: BTreeMap<NodeId, Incarnation>,
+    pub(super) confirmation: Confirmation,
+    /// The members that have announced that they leave.
+    pub(super) left: BTreeSet<NodeId>,
+    /// The members that have restarted, according to another member.
+    pub(super) reported_restarts: BTreeSet<NodeId>,
+
+    // Ordering.
+    pub(super) outbox: Outbox,
+    pub(super) reassembly: Reassembly,
+    /// The last packet of the installed ring that has been delivered.
+    pub(super) delivered: Seq,
+    /// The application does not keep up with the deliveries.
+    pub(super) congested: bool,
+    /// When to ask the representative for the token again, while messages wait for it.
+    pub(super) wake_at: Option<Time>,
+
+    // Failure detection.
+    pub(super) detector: Detector,
+    pub(super) suspects: BTreeMap<NodeId, Suspect>,
+    /// When each outdated node last sent a full-size probe.
+    pub(super) outdated: BTreeMap<NodeId, Time>,
+    pub(super) next_probe_at: Time,
+    /// When probes change to the lower rate, unless something happens before.
+    pub(super) calm_from: Time,
+    /// The number of probes before the next full-size one.
+    pub(super) small_probes_left: u32,
+    /// Incoming probes cause no review of the membership before this time.
+    pub(super) next_review_at: Time,
+    /// New timeouts, and when they fully replace the old ones.
+    pub(super) next_timing: Option<(Time, Timing)>,
+
+    // The next ring.
+    pub(super) proposal: Option<Proposal>,
+    /// Increases whenever this node announces another proposal.
+    pub(super) join_attempt: u64,
+    /// The latest join message of each node, by its index.
+    pub(super) joins: Vec<ReceivedJoin>,
+    /// Since when the installed ring could merge with other nodes.
+    pub(super) can_merge_since: Option<Time>,
+    /// Until then, a surviving majority waits for a restarting member, so that the restart costs only one view.
+    pub(super) awaits_restarts_until: Time,
+    pub(super) commit_parts: Assemblies,
+    /// The commit token that is being passed on travels in parts.
+    pub(super) splits_commit_token: bool,
+
+    // Ring sequence numbers.
+    /// The highest one to which this node has committed.
+    pub(super) my_ring_seq: u64,
+    /// The highest one in any probe.
+    pub(super) highest_probed_ring_seq: u64,
+    /// The numbers below this are reserved on disk.
+    pub(super) reserved: u64,
+    /// The highest reservation that has been requested.
+    requested_reservation: u64,
+
+    // Quorum.
+    pub(super) register: Register,
+    /// The installed ring has quorum.
+    pub(super) quorate: bool,
+    pub(super) takeover: Takeover,
+    /// The members that wait for the quorum device's decision, and since when.
+    pub(super) device_wait: Option<(NodeSet, Time)>,
+
+    // Leaving.
+    /// When this node stops even if the others lack some of its messages.
+    pub(super) leave_deadline: Option<Time>,
+    /// The packet of the installed ring that announces its departure.
+    pub(super) leave_seq: Option<Seq>,
 }
 
 impl Ring {
-    /// A ring of this node alone, in which the node list says who counts for quorum; its view is
-    /// the first effect.
+    /// Starts in a ring of this node alone, whose view is the first effect. The node list decides quorum.
     pub fn new(config: RingConfig, now: Time) -> Ring {
         let register = Register::plain(config.me, config.nodes.clone(), config.quorum);
         Ring::with_register(config, register, now)
     }
 
-    /// As [`Ring::new`], with what this node knows about who counts for quorum.
+    /// As [`Ring::new`], with a register that decides quorum.
     pub fn with_register(config: RingConfig, register: Register, now: Time) -> Ring {
         let me = config.me;
         let id = RingId { seq: config.first_ring, representative: me };
-        let circle = Circle::new(id, me, BTreeSet::from([me]), config.window, now);
         let roster = Roster::new(config.nodes.keys().copied());
         let votes = config.nodes.values().copied().collect();
-        // Without a place of its own, this node would speak for another one. It then stops below.
-        let is_listed = roster.place(me).is_some();
-        let place = roster.place(me).unwrap_or_default();
+
+        let is_listed = roster.index(me).is_some();
+        let my_index = roster.index(me).unwrap_or_default();
+
         let mut ring = Ring {
-            detector: Detector::new(place, config.timing, roster.clone(), votes),
-            suspects: BTreeMap::new(),
-            me: place,
-            choice: None,
-            opinions: (0..roster.len()).map(|_| Opinion::default()).collect(),
-            assemblies: Assemblies::default(),
-            in_parts: false,
-            known_ring: 0,
-            roster,
-            quorate: false,
-            undecided: None,
-            listed: config.nodes.clone(),
             state: State::Operational,
-            circle,
-            incarnations: BTreeMap::from([(me, config.incarnation)]),
-            proof: Proof::Given,
-            since: now,
-            delivered: Seq(0),
-            outbox: Outbox::default(),
-            reassembly: Reassembly::new(MAX_MESSAGE),
-            left: BTreeSet::new(),
-            replaced: BTreeSet::new(),
-            attempt: 0,
-            max_ring: config.first_ring,
-            reserved: config.reserved,
-            reserving: config.reserved,
-            register,
-            takeover: Takeover::default(),
-            congested: false,
-            changing: None,
-            outdated: BTreeMap::new(),
-            next_probe: now,
-            calm_from: now,
-            small_probes: 0,
-            next_judgement: now,
-            merge_since: None,
-            patient_until: Time::default(),
-            wake_at: None,
-            leaving: None,
-            leave_at: None,
             stopped: false,
             effects: Vec::new(),
             counters: Counters::default(),
+
+            listed: config.nodes.clone(),
+            roster: roster.clone(),
+            me: my_index,
+
+            current: TokenRing::new(id, me, BTreeSet::from([me]), config.window, now),
+            installed_at: now,
+            incarnations: BTreeMap::from([(me, config.incarnation)]),
+            confirmation: Confirmation::Confirmed,
+            left: BTreeSet::new(),
+            reported_restarts: BTreeSet::new(),
+
+            outbox: Outbox::default(),
+            reassembly: Reassembly::new(MAX_MESSAGE),
+            delivered: Seq(0),
+            congested: false,
+            wake_at: None,
+
+            detector: Detector::new(my_index, config.timing, roster.clone(), votes),
+            suspects: BTreeMap::new(),
+            outdated: BTreeMap::new(),
+            next_probe_at: now,
+            calm_from: now,
+            small_probes_left: 0,
+            next_review_at: now,
+            next_timing: None,
+
+            proposal: None,
+            join_attempt: 0,
+            joins: (0..roster.len()).map(|_| ReceivedJoin::default()).collect(),
+            can_merge_since: None,
+            awaits_restarts_until: Time::default(),
+            commit_parts: Assemblies::default(),
+            splits_commit_token: false,
+
+            my_ring_seq: config.first_ring,
+            highest_probed_ring_seq: 0,
+            reserved: config.reserved,
+            requested_reservation: config.reserved,
+
+            register,
+            quorate: false,
+            takeover: Takeover::default(),
+            device_wait: None,
+
+            leave_deadline: None,
+            leave_seq: None,
+
             config,
         };
-        if !invariant!(is_listed, "{me:?} is not in its node list") {
+
+        // Without an index of its own, this node would speak for another one.
+        if invariant!(is_listed, "{me:?} is not in its node list") {
+            ring.report_first_view(now);
+        } else {
             ring.fail();
-            return ring;
         }
-        let members = BTreeSet::from([me]);
-        let verdict = quorum::count(&BTreeMap::from([(me, ring.register.ballot(&members))]));
-        ring.quorate = verdict.quorate;
-        ring.counters.views += 1;
+        ring
+    }
+
+    fn report_first_view(&mut self, now: Time) {
+        let members = self.current.members.clone();
+        let ballot = self.register.ballot(&members);
+        let verdict = quorum::count(&BTreeMap::from([(self.config.me, ballot)]));
+
         let view = View {
-            ring: id,
+            ring: self.current.id,
             joined: members.clone(),
             members,
             departed: Vec::new(),
@@ -232,20 +217,20 @@ impl Ring {
             votes: verdict.votes,
             expected_votes: verdict.expected_votes,
         };
-        ring.register.installed(&view, verdict.seen_all, now);
-        ring.effects.push(Effect::View(view));
-        ring
+        self.report_view(view, verdict.seen_all, now);
     }
 
-    /// What is to be done, in order; empties the list.
+    /// Takes the effects that the driver has to perform, in their order.
     pub fn take_effects(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.effects)
     }
 
-    /// A packet came in from that start of a node of the list.
+    // --- packets ---
+
+    /// Handles an authenticated packet from this incarnation of a node.
     ///
     /// # Errors
-    /// It is no packet; nothing changed but that the node was heard.
+    /// The packet is malformed. It still counts as a sign of life.
     pub fn packet(
         &mut self,
         from: NodeId,
@@ -256,40 +241,39 @@ impl Ring {
         if self.stopped || from == self.config.me || !self.config.nodes.contains_key(&from) {
             return Ok(());
         }
-        if self.detector.heard(from, incarnation, now) {
-            // It should know at once that it is heard: that is what it waits for.
+
+        // A node that has just appeared cannot join until it learns that it is heard.
+        let has_appeared = self.detector.on_packet(from, incarnation, now);
+        if has_appeared {
             self.hurry(now);
         }
+
         match Packet::decode(body)? {
             Packet::Probe(probe) => self.on_probe(from, incarnation, &probe, now),
             Packet::Token(token) => self.on_token(token, now),
             Packet::Data(data) => self.on_data(data),
             Packet::Join(join) => self.on_join(from, incarnation, &join, now),
-            Packet::Commit(commit) => {
-                self.in_parts = false;
-                self.on_commit(commit, now);
+            Packet::Commit(token) => {
+                self.splits_commit_token = false;
+                self.on_commit_token(token, now);
             }
             Packet::Part(part) => {
-                if let Some(commit) = self.assemblies.add(from, incarnation, part) {
-                    self.in_parts = true;
-                    self.on_commit(commit, now);
+                if let Some(token) = self.commit_parts.add(from, incarnation, part) {
+                    self.splits_commit_token = true;
+                    self.on_commit_token(token, now);
                 }
             }
-            Packet::Wake(id) => self.on_wake(id, now),
-            Packet::Held(id, hop) => {
-                if id == self.circle.id && hop >= self.circle.hop {
-                    self.circle.resend = None;
-                }
-            }
+            Packet::Wake(ring) => self.on_wake(ring, now),
+            Packet::Held(ring, token_seq) => self.on_held(ring, token_seq),
         }
         Ok(())
     }
 
-    /// A packet came by multicast. It does not count as a sign of life: the token needs unicast, so only that may
-    /// decide who is a member.
+    /// Handles a packet that has arrived by multicast. It is no sign of life: the token needs unicast, so only unicast
+    /// may decide who is a member.
     ///
     /// # Errors
-    /// It is no packet; nothing changed.
+    /// The packet is malformed. Nothing has changed.
     pub fn multicast_packet(&mut self, body: Bytes) -> Result<(), WireError> {
         if let Packet::Data(data) = Packet::decode(body)?
             && !self.stopped
@@ -299,67 +283,138 @@ impl Ring {
         Ok(())
     }
 
-    /// Somebody new is there: says at once what it must know to come together with this node.
-    pub fn hurry(&mut self, now: Time) {
-        self.be_alert(now);
-        self.next_probe = now;
-        self.small_probes = 0;
+    // --- timeouts ---
+
+    /// The latest time at which [`Ring::tick`] must be called.
+    pub fn deadline(&self) -> Time {
+        let token_loss = self.config.timing.token;
+        let proposal_due = self.proposal.as_ref().map(|it| it.repeat_at.min(it.deadline));
+
+        let mut earliest = self.next_probe_at;
+        let mut consider = |time: Option<Time>| earliest = earliest.min(time.unwrap_or(earliest));
+        consider(self.leave_deadline);
+
+        match &self.state {
+            State::Operational => {
+                consider(proposal_due);
+                if !self.current.is_singleton() {
+                    // A held token has no timer of its own. It is released with the next probe after its time.
+                    let is_circulating = self.current.held.is_none();
+                    consider(is_circulating.then(|| self.current.token_seen_at + token_loss));
+                    consider(self.current.retransmission.as_ref().map(|it| it.due_at));
+                    consider(self.wake_at);
+                }
+            }
+            State::Gather(_) => consider(proposal_due),
+            State::Commit(commit) => {
+                consider(Some(commit.deadline));
+                consider(Some(commit.retransmission.due_at));
+            }
+            State::Recovery(recovery) => {
+                consider(Some(recovery.new_ring.token_seen_at + token_loss));
+                consider(recovery.commit_retransmission.as_ref().map(|it| it.due_at));
+                consider(recovery.new_ring.retransmission.as_ref().map(|it| it.due_at));
+            }
+        }
+        earliest
     }
+
+    /// Handles the timeouts that have expired.
+    pub fn tick(&mut self, now: Time) {
+        if self.stopped {
+            return;
+        }
+
+        if let Some((_, timing)) = self.next_timing.take_if(|(at, _)| now >= *at) {
+            self.config.timing = timing;
+            self.detector.set_timing(timing);
+        }
+
+        if now >= self.next_probe_at {
+            self.on_probe_timeout(now);
+        }
+
+        if self.leave_deadline.is_some_and(|at| now >= at) {
+            self.stop();
+            return;
+        }
+
+        match self.state {
+            State::Operational => {
+                self.tick_token(now);
+                self.tick_proposal(now);
+            }
+            State::Gather(_) => self.tick_proposal(now),
+            State::Commit(_) => self.tick_commit(now),
+            State::Recovery(_) => self.tick_recovery(now),
+        }
+    }
+
+    /// Does the periodic work, all at once so that an idle node wakes up only for its probes.
+    fn on_probe_timeout(&mut self, now: Time) {
+        self.schedule_next_probe(now);
+        self.update_roster(now);
+
+        // Quorum is part of the view, so a change of the verdict needs a new ring.
+        self.register.tick(self.operational_ring(), now);
+        self.review_outdated_nodes(now);
+        if self.is_operational() && self.register.wants_another_vote() {
+            self.enter_gather(now);
+        }
+
+        self.send_probe(now);
+        self.review_suspicions(now);
+        self.review_membership(now);
+    }
+
+    // --- requests of the driver and the application ---
 
     /// Queues a message. Call [`Ring::flush`] after the last of several.
     pub fn submit(&mut self, data: Bytes) {
         self.outbox.push(data);
     }
 
-    /// Sends what is queued, if that is possible now.
-    pub fn flush(&mut self, now: Time) {
-        if self.stopped || self.outbox.is_empty() || !matches!(self.state, State::Operational) {
-            return;
+    /// Sets whether the application is behind with the deliveries. While it is, no member orders new messages.
+    pub fn set_congested(&mut self, congested: bool, now: Time) {
+        let has_caught_up = self.congested && !congested;
+        self.congested = congested;
+
+        if has_caught_up {
+            self.flush(now);
         }
-        if self.circle.members.len() == 1 {
-            self.order_alone();
-        } else if let Some((token, _)) = self.circle.held.take() {
-            (self.circle.idle, self.circle.settled) = (0, 0);
-            self.visit_circle(token, now);
-        } else if self.wake_at.is_none() {
-            self.wake_at = Some(now + self.config.timing.retransmit);
-            if self.circle.idle > 0 {
-                self.wake();
-            }
-        }
-        self.finish_leave();
     }
 
-    /// Ring numbers below `upto` are stored.
+    /// Confirms an [`Effect::Reserve`]: the ring sequence numbers below `upto` are reserved on disk.
     pub fn reserved(&mut self, upto: u64, now: Time) {
         self.reserved = self.reserved.max(upto);
-        self.check_agreement(now);
+        self.check_consensus(now);
     }
 
-    /// The disk has what the register wanted to keep. The others are told at once: if this node were lost
-    /// before, they might go on waiting for the vote of one that does not count any more.
+    /// Confirms that the register's electorates are on disk.
     pub fn electorates_stored(&mut self, now: Time) {
         self.register.stored();
+
+        // If this node failed before the others know, they might wait for a vote that does not count any more.
         self.hurry(now);
     }
 
-    /// The host of a node says that nothing listens there.
+    /// Reports that a node's host has refused a packet, because no process listens there.
     pub fn refused(&mut self, node: NodeId) {
-        self.detector.refused(node);
+        self.detector.on_refusal(node);
     }
 
-    /// A device reports that a node is off: it is given up as soon as it has missed a few probes and
-    /// the other members are heard. If it is heard after this (it was switched on again meanwhile), nothing happens.
+    /// Reports that a fence device has found a node off. It is excluded as soon as it has missed a few probes while the
+    /// other members are heard. Any later packet from it revokes the report.
     pub fn declare_dead(&mut self, node: NodeId) {
-        self.detector.declared_dead(node);
+        self.detector.declare_dead(node);
     }
 
-    /// Ends `wait_for_all`; the ring is formed again if that gives it quorum.
+    /// Ends `wait_for_all`. The ring is formed again if that gives it quorum.
     pub fn stop_waiting(&mut self) {
         self.register.stop_waiting();
     }
 
-    /// Takes these nodes for off until they return; the ring is formed again if that gives it quorum.
+    /// Counts these nodes as off until they return. The ring is formed again if that gives it quorum.
     pub fn continue_without(&mut self, nodes: BTreeSet<NodeId>) {
         self.register.continue_without(nodes);
     }
@@ -369,154 +424,26 @@ impl Ring {
         self.takeover = takeover;
     }
 
-    /// This process did not run for so long, which `now` leaves out. `true`: what has come in
-    /// meanwhile is out of date and must not be handed over.
-    pub fn resumed(&mut self, pause: Duration, now: Time) -> bool {
-        self.hurry(now);
-        self.detector.woke(pause, now);
-        self.report_pause(pause);
-        let (fresh, dead_after) = (self.detector.fresh(), self.config.timing.dead_after);
-        // On a starved machine shorter ones come in rows, and must not add up.
-        let long = pause >= STALE.min(dead_after / 2);
-        if long {
-            self.detector.paused(pause, now);
-            // Who still wants what it has said will say it again.
-            self.opinions.iter_mut().for_each(Opinion::settle);
-        }
-        if pause >= dead_after {
-            // The others have excluded this node, or have been paused too.
-            if self.takeover == Takeover::AfterFencing {
-                // In the first case their next probe shows it. In the second, they may resume a little later.
-                self.detector.restart_timeouts(now);
-            } else {
-                // They may be taking over, so the view ends unless they are heard at once.
-                let latest = now.before(dead_after - fresh.min(dead_after));
-                self.detector.forget(latest);
-                self.since = self.since.min(latest);
-            }
-            if matches!(self.state, State::Commit(_) | State::Recovery(_)) {
-                self.gather(now);
-            }
-        }
-        if matches!(self.state, State::Operational) && self.circle.members.len() > 1 {
-            self.proof = Proof::Wanted;
-            if let Some((token, _)) = self.circle.held.take() {
-                self.release(token, now);
-                self.proof = Proof::Asked(self.circle.hop);
-            }
-            self.wake();
-        }
-        long
-    }
-
-    /// Takes other times while the ring goes on. The other nodes are to take the same within
-    /// [`CHANGE`]: for so long both the old and the new times are kept to.
+    /// Changes the timeouts of a running ring. The other nodes must do the same within [`CHANGE`]. Until then, this
+    /// node satisfies both the old and the new timeouts.
     pub fn set_timing(&mut self, timing: Timing, now: Time) {
-        let old = self.config.timing;
-        let probe = old.probe.max(timing.probe);
-        self.config.timing = old.until_all_have(&timing);
-        // The others may go on probing as seldom as before.
-        self.detector.set_timing(Timing { probe, ..self.config.timing });
-        self.changing = Some((now + CHANGE, timing));
-        self.be_alert(now);
+        let longest_probe = self.config.timing.probe.max(timing.probe);
+        self.config.timing = self.config.timing.until_all_have(&timing);
+        self.next_timing = Some((now + CHANGE, timing));
+
+        // This node probes at the higher rate, but the others may use the lower one.
+        self.detector.set_timing(Timing { probe: longest_probe, ..self.config.timing });
+        self.probe_at_full_rate(now);
     }
 
-    /// The times in force.
+    // --- queries ---
+
+    /// The timeouts in force.
     pub fn timing(&self) -> &Timing {
         &self.config.timing
     }
 
-    /// Leaves after everything queued was ordered, or at the latest after two token times.
-    pub fn leave(&mut self, now: Time) {
-        if self.leaving.is_none() {
-            self.leaving = Some(now + self.config.timing.token * 2);
-            self.outbox.leave();
-            self.flush(now);
-        }
-    }
-
-    /// The layer above does not keep up (or does again): while so, nobody orders new messages.
-    pub fn set_congested(&mut self, congested: bool, now: Time) {
-        let relieved = self.congested && !congested;
-        self.congested = congested;
-        if relieved {
-            self.flush(now);
-        }
-    }
-
-    /// When [`Ring::tick`] must be called at the latest.
-    pub fn deadline(&self) -> Time {
-        let timing = &self.config.timing;
-        let mut at = self.next_probe;
-        let mut earlier = |time: Time| at = at.min(time);
-        if let Some(time) = self.leaving {
-            earlier(time);
-        }
-        let chooses = matches!(self.state, State::Operational | State::Gather(_));
-        if let Some(choice) = self.choice.as_ref().filter(|_| chooses) {
-            earlier(choice.resend_at);
-            earlier(choice.deadline);
-        }
-        match &self.state {
-            State::Operational if self.circle.members.len() > 1 => {
-                let circle = &self.circle;
-                // A token that rests goes on with the first probe after its time.
-                if circle.held.is_none() {
-                    earlier(circle.token_at + timing.token);
-                }
-                circle.resend.iter().for_each(|resend| earlier(resend.at));
-                self.wake_at.into_iter().for_each(&mut earlier);
-            }
-            State::Operational | State::Gather(_) => {}
-            State::Commit(forming) => {
-                earlier(forming.deadline);
-                forming.resend.iter().for_each(|resend| earlier(resend.at));
-            }
-            State::Recovery(recovery) => {
-                earlier(recovery.circle.token_at + timing.token);
-                recovery.resend.iter().for_each(|resend| earlier(resend.at));
-                recovery.circle.resend.iter().for_each(|resend| earlier(resend.at));
-            }
-        }
-        at
-    }
-
-    /// Does what is due.
-    pub fn tick(&mut self, now: Time) {
-        if self.stopped {
-            return;
-        }
-        if let Some((_, timing)) = self.changing.take_if(|(at, _)| now >= *at) {
-            self.config.timing = timing;
-            self.detector.set_timing(timing);
-        }
-        if now >= self.next_probe {
-            self.plan_next_probe(now);
-            self.follow_list(now);
-            self.register.tick(self.working(), now);
-            self.review_outdated_nodes(now);
-            if self.working().is_some() && self.register.wants_another_vote() {
-                self.gather(now);
-            }
-            self.probe(now);
-            self.review_suspicions(now);
-            self.judge(now);
-        }
-        if self.leaving.is_some_and(|at| now >= at) {
-            self.go();
-            return;
-        }
-        match &mut self.state {
-            State::Operational => {
-                self.tick_operational(now);
-                self.tick_choice(now);
-            }
-            State::Gather(_) => self.tick_choice(now),
-            State::Commit(_) | State::Recovery(_) => self.tick_forming(now),
-        }
-    }
-
-    /// The protocol's state, for people.
+    /// The name of the protocol's state.
     pub fn state_name(&self) -> &'static str {
         match self.state {
             State::Operational => "operational",
@@ -526,101 +453,118 @@ impl Ring {
         }
     }
 
-    /// Rings that can be formed before the disk must have stored more numbers.
+    /// How many rings can be formed before more sequence numbers must be reserved.
     pub fn numbers_left(&self) -> u64 {
-        self.reserved.saturating_sub(self.max_ring + 1)
+        self.reserved.saturating_sub(self.my_ring_seq + 1)
     }
 
-    /// The installed ring.
+    /// The ID of the installed ring.
     pub fn id(&self) -> RingId {
-        self.circle.id
+        self.current.id
     }
 
-    /// Time since each other node was heard.
+    /// The time since the last packet of a node.
     pub fn silence(&self, node: NodeId, now: Time) -> Option<Duration> {
         self.detector.silence(node, now)
     }
 
-    /// Pairs of nodes that work and of which the first does not hear the second.
+    /// The pairs of running nodes of which the first does not hear the second.
     pub fn deaf(&self, now: Time) -> Vec<(NodeId, NodeId)> {
-        self.detector.deaf(now)
+        self.detector.deaf_pairs(now)
     }
 
-    /// Whether a node is heard, but none of its large packets.
+    /// Whether a node's small packets arrive, but none of its large ones.
     pub fn hears_only_small(&self, node: NodeId, now: Time) -> bool {
         self.detector.hears_only_small(node, now)
     }
 
-    /// Messages waiting in the outbox keep the driver from taking more than a window's worth.
+    /// The number of packets that the queued messages will fill.
     pub fn backlog(&self) -> u32 {
-        self.outbox.packets(self.payload())
+        self.outbox.packets(self.max_payload())
     }
 
-    /// The memory that the unfinished messages of all senders take, in bytes.
+    /// The memory that the incomplete messages of all senders take, in bytes.
     pub fn unfinished(&self) -> usize {
         self.reassembly.reserved()
     }
 
-    /// Who counts for quorum: the driver stores what it wants to keep.
+    /// The quorum register, whose changes the driver stores.
     pub fn register(&mut self) -> &mut Register {
         &mut self.register
     }
 
-    // --- shared by the states ---
+    // --- shared by the handlers ---
 
-    /// The ring in which this node works and has not begun to agree on another one.
-    pub(super) fn working(&self) -> Option<RingId> {
-        matches!(self.state, State::Operational).then_some(self.circle.id)
+    pub(super) fn is_operational(&self) -> bool {
+        matches!(self.state, State::Operational)
+    }
+
+    /// Whether this node has committed to a new ring that it has not installed yet.
+    pub(super) fn is_forming(&self) -> bool {
+        matches!(self.state, State::Commit(_) | State::Recovery(_))
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.stopped
+    }
+
+    /// The ID of the installed ring, if this node is Operational in it.
+    pub(super) fn operational_ring(&self) -> Option<RingId> {
+        self.is_operational().then_some(self.current.id)
+    }
+
+    /// The members of the installed ring.
+    pub(super) fn members(&self) -> NodeSet {
+        self.roster.set(&self.current.members)
     }
 
     /// The largest payload of a data packet.
-    pub(super) fn payload(&self) -> usize {
-        self.config.max_packet.saturating_sub(super::wire::DATA_OVERHEAD).max(64)
+    pub(super) fn max_payload(&self) -> usize {
+        self.config.max_packet.saturating_sub(DATA_OVERHEAD).max(64)
     }
 
     pub(super) fn send(&mut self, to: Target, packet: &Packet) {
         self.effects.push(Effect::Send { to, body: packet.encode() });
     }
 
-    pub(super) fn resend(&mut self, resend: &Resend) {
-        let to = Target::One(resend.to);
-        let sends = resend.bodies.iter().map(|body| (to.clone(), body.clone()));
-        self.effects.extend(sends.map(|(to, body)| Effect::Send { to, body }));
+    /// Reports the view of the ring that has just been installed.
+    pub(super) fn report_view(&mut self, view: View, seen_all: bool, now: Time) {
+        self.quorate = view.quorate;
+        self.counters.views += 1;
+        self.register.installed(&view, seen_all, now);
+        self.effects.push(Effect::View(view));
     }
 
-    /// Makes sure that a ring number may be used; `false`: not yet, the disk was asked.
-    pub(super) fn may_use(&mut self, seq: u64) -> bool {
-        if seq + RESERVE / 2 >= self.reserved && self.reserving <= seq + RESERVE / 2 {
-            self.reserving = seq + RESERVE;
-            self.effects.push(Effect::Reserve(self.reserving));
+    /// Asks the disk for more ring sequence numbers if few are reserved beyond `ring_seq`.
+    pub(super) fn reserve_ahead(&mut self, ring_seq: u64) {
+        let needed = ring_seq + RESERVE / 2;
+        if needed >= self.reserved && needed >= self.requested_reservation {
+            self.requested_reservation = ring_seq + RESERVE;
+            self.effects.push(Effect::Reserve(self.requested_reservation));
         }
-        seq < self.reserved
     }
 
-    /// Alone, the word of leaving needs no answer.
-    fn finish_leave(&mut self) {
-        if self.leave_at.is_some() && self.circle.members.len() == 1 {
-            self.go();
+    /// Whether a ring may have this sequence number. An unreserved one could be used again after a crash.
+    pub(super) fn is_reserved(&self, ring_seq: u64) -> bool {
+        ring_seq < self.reserved
+    }
+
+    /// Announces that this node has left, and stops.
+    pub(super) fn stop(&mut self) {
+        if self.stopped {
+            return;
         }
+
+        self.stopped = true;
+        self.send_farewell();
+        self.effects.push(Effect::Stopped);
     }
 
     /// Stops as if the process had crashed, which the other nodes recover from safely. A farewell would tell them that
     /// this node need not be fenced.
     pub(super) fn fail(&mut self) {
-        (self.stopped, self.quorate) = (true, false);
-        self.effects.push(Effect::Failed);
-    }
-
-    /// Says goodbye (three times, as packets get lost) and stops.
-    pub(super) fn go(&mut self) {
-        if self.stopped {
-            return;
-        }
         self.stopped = true;
-        let leave = self.farewell();
-        for _ in 0..3 {
-            self.send(Target::All, &leave);
-        }
-        self.effects.push(Effect::Stopped);
+        self.quorate = false;
+        self.effects.push(Effect::Failed);
     }
 }

@@ -10,7 +10,7 @@ use crate::group::{NodeId, Silence};
 pub(super) struct Suspect {
     /// As known when the suspicion began.
     initial: Time,
-    /// As known to the layer above.
+    /// As known to the application.
     reported: Time,
 }
 
@@ -27,14 +27,19 @@ impl Suspect {
         timing: &Timing,
         now: Time,
     ) -> Option<Silence> {
-        let (length, timeout) = (last.since(self.initial), timing.dead_after);
+        let timeout = timing.dead_after;
+        let length = last.since(self.initial);
         if length >= timing.suspect_after() {
             return Some(Silence::Ended { node, length, timeout });
         }
-        (last.since(self.reported) > timing.suspect_after() / 2).then(|| {
-            self.reported = last;
-            Silence::Revised { node, remaining: timeout.saturating_sub(now.since(last)) }
-        })
+
+        let correction = last.since(self.reported);
+        if correction <= timing.suspect_after() / 2 {
+            return None;
+        }
+
+        self.reported = last;
+        Some(Silence::Revised { node, remaining: timeout.saturating_sub(now.since(last)) })
     }
 }
 

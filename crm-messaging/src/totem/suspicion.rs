@@ -1,6 +1,6 @@
 //! Reports members that are silent, long before the failure timeout excludes them.
 //!
-//! A suspicion changes nothing in the ring. The layer above may look for proof that the node is off, and pass it to
+//! A suspicion changes nothing in the ring. The application may look for proof that the node is off, and pass it to
 //! [`Ring::declare_dead`].
 
 use std::collections::BTreeSet;
@@ -14,42 +14,48 @@ use crate::group::{NodeId, Silence};
 impl Ring {
     /// Reports the suspicions that have begun or ended. A new view ends them all.
     pub(super) fn review_suspicions(&mut self, now: Time) {
-        let members = self.roster.set(&self.circle.members);
-        let restarted = self.restarted(&self.incarnations);
-        let (timeout, suspect_after) =
-            (self.config.timing.dead_after, self.config.timing.suspect_after());
-        for place in (members - restarted).without(self.me).iter() {
-            if self.detector.has_left(place) {
-                continue;
-            }
-            let node = self.roster.node(place);
-            let last = self.detector.last_heard(place, members, self.since);
-            let silence = match self.suspects.get_mut(&node) {
-                Some(suspect) => suspect.review(node, last, &self.config.timing, now),
-                None if now.since(last) >= suspect_after => {
-                    self.suspects.insert(node, Suspect::new(last));
-                    Some(Silence::Began {
-                        node,
-                        length: now.since(last),
-                        timeout,
-                        may_end_early: true,
-                    })
-                }
-                None => None,
-            };
-            if matches!(silence, Some(Silence::Ended { .. })) {
+        let members = self.members();
+        let watched = members.without(self.me) - self.restarted(&self.incarnations);
+        let watched = watched.filter(|member| !self.detector.is_excluded(member));
+
+        for member in watched.iter() {
+            let heard_at = self.detector.last_heard(member, members, self.installed_at);
+            let report = self.review_suspicion(self.roster.node(member), heard_at, now);
+            self.effects.extend(report.map(Effect::Silence));
+        }
+    }
+
+    /// Begins, revises or ends the suspicion of a member that any other member last heard at `heard_at`.
+    fn review_suspicion(&mut self, node: NodeId, heard_at: Time, now: Time) -> Option<Silence> {
+        let timing = &self.config.timing;
+
+        if let Some(suspect) = self.suspects.get_mut(&node) {
+            let report = suspect.review(node, heard_at, timing, now);
+            if matches!(report, Some(Silence::Ended { .. })) {
                 self.suspects.remove(&node);
             }
-            self.effects.extend(silence.map(Effect::Silence));
+            return report;
         }
+
+        let length = now.since(heard_at);
+        if length < timing.suspect_after() {
+            return None;
+        }
+
+        self.suspects.insert(node, Suspect::new(heard_at));
+        Some(Silence::Began { node, length, timeout: timing.dead_after, may_end_early: true })
     }
 
     /// Reports the members that the `next` view excludes although they have a new daemon, which may be about to join.
     pub(super) fn report_restarts(&mut self, next: &BTreeSet<NodeId>, now: Time) {
-        let restarted = self.restarted(&self.incarnations) | self.roster.set(&self.replaced);
-        let absent = self.roster.nodes(restarted - self.roster.set(next.union(&self.left)));
-        for (&node, &start) in self.incarnations.iter().filter(|(node, _)| absent.contains(node)) {
-            if let Some(remaining) = self.detector.timeout_left(node, start, now) {
+        let restarted =
+            self.restarted(&self.incarnations) | self.roster.set(&self.reported_restarts);
+        let lost = restarted - self.roster.set(next) - self.roster.set(&self.left);
+
+        for node in self.roster.nodes(lost) {
+            if let Some(&incarnation) = self.incarnations.get(&node)
+                && let Some(remaining) = self.detector.timeout_left(node, incarnation, now)
+            {
                 self.effects.push(Effect::Silence(Silence::Restarted { node, remaining }));
             }
         }
@@ -60,7 +66,7 @@ impl Ring {
     pub(super) fn report_pause(&mut self, length: Duration) {
         let timing = &self.config.timing;
         let timeout = timing.dead_after;
-        let was_alone = self.circle.members.len() <= 1;
+        let was_alone = self.current.is_singleton();
 
         let shortest = if was_alone { timeout } else { timing.suspect_after() };
         if length >= shortest {
@@ -71,18 +77,25 @@ impl Ring {
     /// How soon the others may exclude this node if it stops running now: the failure timeout, minus the real time for
     /// which it has lacked contact, in either direction, with enough members for quorum.
     pub fn time_to_exclusion(&self, now: Time) -> Duration {
-        let silence =
-            |node: &NodeId| Some((self.detector.real_silence(*node, self.since, now)?, *node));
-        let mut others: Vec<_> = self.circle.members.iter().filter_map(silence).collect();
-        others.sort_unstable();
-        let (mut heard, mut elapsed) = (BTreeSet::from([self.config.me]), Duration::ZERO);
-        for (silence, node) in others {
+        let mut silences = Vec::new();
+        for &member in &self.current.members {
+            if let Some(silence) = self.detector.real_silence(member, self.installed_at, now) {
+                silences.push((silence, member));
+            }
+        }
+        silences.sort_unstable();
+
+        // The members that were heard last are added until they have quorum.
+        let mut heard = BTreeSet::from([self.config.me]);
+        let mut elapsed = Duration::ZERO;
+        for (silence, member) in silences {
             if self.register.expects_quorum(&heard) {
                 break;
             }
-            heard.insert(node);
+            heard.insert(member);
             elapsed = silence;
         }
+
         self.config.timing.dead_after.saturating_sub(elapsed)
     }
 }

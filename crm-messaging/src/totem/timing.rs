@@ -1,12 +1,12 @@
-//! The protocol's times, all derived from one: how long a node may be silent without being lost.
+//! The protocol's timeouts, which are all derived from the failure timeout.
 
 use std::time::Duration;
 
 use crate::config::{Profile, TotemConf};
 
-/// What corosync adds to a written `token` for every node beyond the second.
+/// What corosync adds to an explicit `token` for every node beyond the second.
 const COEFFICIENT: Duration = Duration::from_millis(650);
-/// However patient the other times are, probes do not come more seldom while anything is amiss.
+/// The longest probe interval at the full rate, however long the other timeouts are.
 const LONGEST_PROBE: Duration = Duration::from_millis(50);
 /// The default failure timeout. An interruption of 3 s causes a silence of up to 3.15 s, because it begins and ends
 /// between two probes; after a loss of carrier, address resolution can make that 3.25 s.
@@ -16,27 +16,26 @@ const DEFAULT_SCALE: Duration = Duration::from_secs(1);
 /// A member that is silent for this long is suspected.
 const SUSPECT_AFTER: Duration = Duration::from_millis(500);
 
-/// Every time the protocol waits for something.
+/// The timeouts and intervals of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// Each node is heard this often, whether it has something to say or not; but see
-    /// [`Timing::calm_probe`].
+    /// The interval between probes at the full rate; see also [`Timing::calm_probe`].
     pub probe: Duration,
-    /// A node that no survivor has heard for this long is dead.
+    /// The failure timeout: a member that no survivor has heard for this long is excluded.
     pub dead_after: Duration,
-    /// The same if its host answers that nothing listens there.
+    /// The failure timeout of a member whose host refuses packets, because no process listens.
     pub refused_after: Duration,
-    /// What some hear and others do not is judged this much later, so that all have the facts.
+    /// The time that an observation needs to reach all nodes.
     pub settle: Duration,
-    /// Without a token for this long the ring is given up, whoever is heard.
+    /// The token loss timeout: a ring without a token for this long is abandoned, even if all members are heard.
     pub token: Duration,
-    /// A token or commit token that shows no effect is sent again.
+    /// The token retransmission timeout, which also applies to the commit token.
     pub retransmit: Duration,
-    /// An idle ring's token rests at the representative between rounds.
+    /// How long the representative of an idle ring holds the token between two rotations.
     pub hold: Duration,
-    /// While gathering, the own opinion is repeated.
+    /// The join timeout: the interval at which a join message is repeated.
     pub join: Duration,
-    /// While gathering, who has not come to agree is left out.
+    /// The consensus timeout: a node that has not agreed to a proposal by then is left out.
     pub consensus: Duration,
 }
 
@@ -47,7 +46,7 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// The times without `token` or `profile`; `extra` comes from `token_coefficient`. Only the timeouts are long: rings
+    /// The timeouts without `token` or `profile`; `extra` comes from `token_coefficient`. Only those for failures are long: rings
     /// form and merge as fast as with short ones.
     fn by_default(extra: Duration) -> Timing {
         let Timing { dead_after, refused_after, token, consensus, .. } =
@@ -61,17 +60,17 @@ impl Timing {
         }
     }
 
-    /// The times of a profile.
+    /// The timeouts of a profile.
     pub fn of_profile(profile: Profile) -> Timing {
         match profile {
-            // A pause of half of `dead_after` costs what lies in the sockets; 80 ms must not.
+            // After a pause of half of `dead_after`, the sockets are emptied. A pause of 80 ms must stay below that.
             Profile::Fast => Timing::scaled(Duration::from_millis(280)),
             Profile::Default => Timing::default(),
             Profile::Calm => Timing::tolerating(Duration::from_secs(5)),
         }
     }
 
-    /// Times with which nobody is lost who was silent for less than this.
+    /// Timeouts that exclude no member for a silence shorter than this.
     pub fn tolerating(silence: Duration) -> Timing {
         Timing {
             dead_after: silence,
@@ -82,12 +81,13 @@ impl Timing {
         }
     }
 
-    /// Times for a ring that is given up after this long without a token. The ratios keep the order
+    /// Timeouts in proportion to this token loss timeout. The ratios keep the order
     /// that the protocol needs: probe « dead_after < token < consensus.
     pub fn scaled(token: Duration) -> Timing {
         let bounded = |time: Duration, low: u64, high: u64| {
             time.clamp(Duration::from_millis(low), Duration::from_millis(high))
         };
+
         Timing {
             probe: (token / 20).clamp(Duration::from_millis(5), LONGEST_PROBE),
             dead_after: token * 3 / 5,
@@ -106,15 +106,14 @@ impl Timing {
         SUSPECT_AFTER.min(self.dead_after * 3 / 4)
     }
 
-    /// The time between probes while all nodes are in the ring and no probe gets lost: waking up
-    /// for them is most of what an idle node does. Short times have no probe to spare.
+    /// The interval between probes in a calm ring. Probes cause most of an idle node's CPU use, but short timeouts
+    /// cannot spare any.
     pub fn calm_probe(&self) -> Duration {
         if self.probe < LONGEST_PROBE { self.probe } else { self.probe * 2 }
     }
 
-    /// What holds while the nodes of a ring go over from these times to others, not all at the
-    /// same moment: each is heard as often as the more eager times ask for, and is waited for as
-    /// long as the more patient ones allow.
+    /// The timing while the nodes change from this one to `others`, each at a different moment: the shorter of each
+    /// interval, and the longer of each timeout.
     pub fn until_all_have(&self, others: &Timing) -> Timing {
         Timing {
             probe: self.probe.min(others.probe),
@@ -129,21 +128,20 @@ impl Timing {
         }
     }
 
-    /// The times that the file asks for.
+    /// The timeouts that cluster.conf sets for so many nodes.
     ///
-    /// A written `token` means what corosync.conf(5) says, with `token_coefficient` for every node
-    /// beyond the second: who is silent for less is not lost. Without it our own default holds,
-    /// which needs no coefficient, since detection does not grow with the number of nodes here.
+    /// An explicit `token` has the meaning of corosync.conf(5), with `token_coefficient` for every node beyond the
+    /// second. The default needs no coefficient, because detection by probes does not take longer with more nodes.
     pub fn from_conf(conf: &TotemConf, nodes: usize) -> Timing {
-        let beyond = u32::try_from(nodes.saturating_sub(2)).unwrap_or(0);
-        let named = conf.token_coefficient.unwrap_or_default() * beyond;
+        let further_nodes = u32::try_from(nodes.saturating_sub(2)).unwrap_or(0);
+        let extra = |default| conf.token_coefficient.unwrap_or(default) * further_nodes;
+
         let timing = match (conf.profile, conf.token) {
             (Some(profile), _) => Timing::of_profile(profile),
-            (None, Some(token)) => {
-                Timing::tolerating(token + conf.token_coefficient.unwrap_or(COEFFICIENT) * beyond)
-            }
-            (None, None) => Timing::by_default(named),
+            (None, Some(token)) => Timing::tolerating(token + extra(COEFFICIENT)),
+            (None, None) => Timing::by_default(extra(Duration::ZERO)),
         };
+
         let consensus = conf.consensus.unwrap_or(timing.consensus).max(timing.consensus);
         Timing { consensus, ..timing }
     }

@@ -1,4 +1,4 @@
-//! The words of the protocol, and what goes in and out of it.
+//! The protocol's basic types, its configuration and its output.
 
 use std::collections::BTreeMap;
 use std::ops::Add;
@@ -11,10 +11,10 @@ use super::Timing;
 use crate::group::{NodeId, Silence, View};
 use crate::quorum::QuorumConfig;
 
-/// A point of the driver's clock: time since its start in which this process could run.
+/// A time on the driver's clock, in nanoseconds since its start.
 ///
-/// The driver leaves out the time in which it was stopped or starved: a node that did not listen
-/// cannot judge who was silent. It counts nanoseconds, which the detector compares for every pair of nodes.
+/// The clock omits the pauses in which this process was stopped or starved, because a node that did not listen cannot
+/// judge who was silent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Time(u64);
 
@@ -23,17 +23,17 @@ fn nanoseconds(time: Duration) -> u64 {
 }
 
 impl Time {
-    /// This long after the start.
+    /// The time at which so much has elapsed since the start.
     pub fn since_start(elapsed: Duration) -> Time {
         Time(nanoseconds(elapsed))
     }
 
-    /// How long ago `earlier` was; zero if it is later.
+    /// The time since `earlier`, or zero if that is later.
     pub fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
-    /// This much before, but not before the start.
+    /// The time that is so much earlier, but not before the start.
     #[must_use]
     pub fn before(self, time: Duration) -> Time {
         Time(self.0.saturating_sub(nanoseconds(time)))
@@ -48,66 +48,66 @@ impl Add<Duration> for Time {
     }
 }
 
-/// A packet's place in its ring's order, from 1. 64 bits never wrap.
+/// A packet's sequence number in its ring. The first is 1, and 64 bits never wrap.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seq(pub u64);
 
 impl Seq {
-    /// The next place.
+    /// The next sequence number.
     #[must_use]
     pub fn next(self) -> Seq {
         Seq(self.0 + 1)
     }
 }
 
-/// One start of a node's daemon; two starts never have the same.
+/// Identifies one start of a node's daemon. It changes with every restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation(pub u64);
 
-/// Who gets a packet.
+/// The receivers of a packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// Every other node of the list.
+    /// All other nodes of the node list.
     All,
-    /// These nodes.
+    /// These nodes, by unicast.
     Each(Arc<[NodeId]>),
-    /// These nodes, by multicast where that works. Others may get it, too.
+    /// These nodes, by multicast where that works. Other nodes may receive it too.
     Together(Arc<[NodeId]>),
     /// One node.
     One(NodeId),
 }
 
-/// What the driver must do, in this order.
+/// An action for the driver, which must perform them in order.
 #[derive(Clone, Debug)]
 pub enum Effect {
     /// Send a packet.
     Send {
-        /// To whom.
+        /// Its receivers.
         to: Target,
         /// The encoded packet.
         body: Bytes,
     },
-    /// Hand a message to the layer above.
+    /// Deliver a message to the application.
     Deliver {
         /// Its sender.
         from: NodeId,
         /// Its content.
         data: Bytes,
     },
-    /// Tell the layer above that messages are missing before those that come until the next view.
+    /// Report that messages are missing here. Those that follow are the last before the next view.
     Gap,
-    /// Hand a membership to the layer above.
+    /// Deliver the view of a newly installed ring.
     View(View),
-    /// Report a silence to the layer above.
+    /// Report a silence to the application.
     Silence(Silence),
-    /// Store durably that ring numbers below this may be used, then call
-    /// [`Ring::reserved`](super::Ring::reserved). Nothing that uses such a number is sent before.
+    /// Record on disk that the ring sequence numbers below this are reserved, then call
+    /// [`Ring::reserved`](super::Ring::reserved). No ring uses such a number before that.
     Reserve(u64),
-    /// That many queued messages with that many bytes were ordered and left the queue.
+    /// Queued messages have been ordered, and have left the queue.
     Ordered {
-        /// Messages.
+        /// Their number.
         messages: usize,
-        /// Their bytes.
+        /// Their total size.
         bytes: usize,
     },
     /// This node has left the ring; nothing follows.
@@ -116,25 +116,44 @@ pub enum Effect {
     Failed,
 }
 
-/// What the protocol is told at its start.
+/// The configuration of one node's instance of the protocol.
 #[derive(Clone, Debug)]
 pub struct RingConfig {
     /// This node.
     pub me: NodeId,
-    /// This start of it.
+    /// Its incarnation.
     pub incarnation: Incarnation,
-    /// The whole node list with everybody's votes, this node included.
+    /// The node list with each node's votes, including this node.
     pub nodes: BTreeMap<NodeId, u32>,
-    /// How votes count.
+    /// How votes are counted.
     pub quorum: QuorumConfig,
-    /// The protocol's times.
+    /// The timeouts.
     pub timing: Timing,
     /// The largest encoded packet, in bytes.
     pub max_packet: usize,
-    /// Packets that may be sent in one rotation of the token, by all members together.
+    /// The window size: how many packets all members together may send in one rotation of the token.
     pub window: u32,
-    /// Every ring number that was ever used is below this.
+    /// The first ring's sequence number, which exceeds all that this node has used before.
     pub first_ring: u64,
-    /// Ring numbers below this may be used: it is stored.
+    /// The ring sequence numbers below this are reserved on disk.
     pub reserved: u64,
+}
+
+/// Statistics of the protocol.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// Messages delivered to the application.
+    pub delivered: u64,
+    /// Messages of this node that have been ordered.
+    pub sent: u64,
+    /// Data packets retransmitted.
+    pub retransmitted: u64,
+    /// Visits of the token.
+    pub tokens: u64,
+    /// Views installed.
+    pub views: u64,
+    /// How often this node has entered Gather.
+    pub gathers: u64,
+    /// The duration of the token's latest rotation.
+    pub rotation: Duration,
 }

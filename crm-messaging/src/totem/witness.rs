@@ -1,56 +1,71 @@
-//! Where the vote of a quorum device meets the ring (see [`crate::quorum`]).
+//! The ring's interface to the client of a quorum device. [`crate::quorum`] counts the device's vote.
+
+use std::collections::BTreeSet;
 
 use super::nodeset::NodeSet;
-use super::ring::{Ring, State};
-use super::types::Time;
-use crate::group::NodeId;
+use super::ring::Ring;
+use super::types::{Incarnation, Time};
+use crate::group::{NodeId, RingId};
 use crate::quorum::{Claim, Partition};
 
 impl Ring {
-    /// The device has spoken, or its client has lost it.
+    /// Handles a decision of the device, or the loss of the connection to it.
     pub fn claim(&mut self, claim: Claim, now: Time) {
         self.register.claim(claim);
-        // The others should know at once what may let all of them act.
+
+        // The claim may give quorum to all members, so they should learn of it at once.
         self.hurry(now);
-        self.judge(now);
+        self.review_membership(now);
     }
 
-    /// Whether this node, whose next ring would have no quorum, keeps its old view until the device
-    /// has decided.
-    pub(super) fn waits_for_device(&mut self, next: NodeSet, now: Time) -> bool {
-        let since = self.undecided.map_or(now, |(_, since)| since);
-        // Those who were lost meanwhile may already act with others, and the device need not be asked for that.
-        let may_wait = |members: NodeSet| {
+    /// Suspends the proposal if `next`, which has no quorum yet, may keep the old view until the device has decided.
+    /// Returns whether it may.
+    pub(super) fn wait_for_device(&mut self, next: NodeSet, now: Time) -> bool {
+        let since = self.device_wait.map_or(now, |(_, since)| since);
+
+        // Members that have fallen silent meanwhile may already act with other nodes, without needing the device.
+        let still_heard = next & self.recently_heard(now);
+        let may_wait = [next, still_heard].into_iter().all(|members| {
             self.register.may_wait_for_device(&self.roster.nodes(members), since, now)
-        };
-        let waits = may_wait(next) && may_wait(next & self.audible(now));
-        self.undecided = waits.then_some((next, since));
-        if waits {
-            self.choice = None;
+        });
+
+        if may_wait {
+            self.device_wait = Some((next, since));
+            self.proposal = None;
+        } else {
+            self.device_wait = None;
         }
-        waits
+        may_wait
     }
 
-    /// What the device's client has to know; `None` without a device.
+    /// The partition for which the client asks the device. `None` without a device.
     pub fn partition(&self) -> Option<Partition> {
         if !self.register.has_device() {
             return None;
         }
-        let works = matches!(self.state, State::Operational);
-        let members = match self.undecided {
-            Some((next, _)) if !works => self.roster.nodes(next),
-            _ => self.circle.members.clone(),
+
+        let members = match self.device_wait {
+            Some((next, _)) if !self.is_operational() => self.roster.nodes(next),
+            _ => self.current.members.clone(),
         };
-        let start = |node: &NodeId| {
-            let known = self.incarnations.get(node).copied();
-            (*node, known.or_else(|| self.detector.incarnation(*node)).unwrap_or_default())
-        };
+        let is_independent = self.is_operational() && self.register.does_without_device(&members);
+
         Some(Partition {
-            id: Partition::name(members.iter().map(start)),
-            relies: self.quorate && !(works && self.register.does_without_device(&members)),
+            id: self.partition_id(&members),
             members,
             configured: self.register.configured(),
+            relies: self.quorate && !is_independent,
             seen: self.register.claim_seen(),
         })
+    }
+
+    fn partition_id(&self, members: &BTreeSet<NodeId>) -> RingId {
+        Partition::name(members.iter().map(|node| (*node, self.incarnation_of(*node))))
+    }
+
+    /// The incarnation with which a node is a member, or else the one that was heard last.
+    fn incarnation_of(&self, node: NodeId) -> Incarnation {
+        let as_member = self.incarnations.get(&node).copied();
+        as_member.or_else(|| self.detector.incarnation(node)).unwrap_or_default()
     }
 }

@@ -120,7 +120,7 @@ impl Cluster {
         let statement = self.nodes[&from].register.statement();
         let node = self.nodes.get_mut(&to).unwrap();
         let working = node.view.as_ref().filter(|_| node.working).map(|v| v.ring);
-        node.register.told(from, statement.as_bytes(), working);
+        node.register.on_statement(from, statement.as_bytes(), working);
     }
 
     fn tick(&mut self, id: NodeId) {

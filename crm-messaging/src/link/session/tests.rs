@@ -175,7 +175,7 @@ fn a_peer_that_knows_no_salt_can_prove_itself_and_is_heard() {
     let (_, challenge) = a.take_hellos().remove(0);
     assert_eq!(Header::read(&challenge, a.tag).unwrap().salt, None);
 
-    let answer = [[0, 1].as_slice(), &[0; NONCE], &a.peers[&outdated.me].challenge].concat();
+    let answer = Hello { challenge: None, answer: Some(a.peers[&outdated.me].challenge) }.bytes();
     assert_eq!(a.open(&mut unsalted(&mut outdated, Kind::Hello, &answer), at(1)), Ok(None));
     let mut second = unsalted(&mut outdated, Kind::Data, b"y");
     assert_eq!(a.open(&mut second, at(2)).unwrap().unwrap().content, Content::Ring(b"y"));

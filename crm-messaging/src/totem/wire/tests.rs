@@ -19,11 +19,11 @@ fn set() -> impl Strategy<Value = BTreeSet<NodeId>> {
 
 fn packet() -> impl Strategy<Value = Packet> {
     let bytes = || proptest::collection::vec(any::<u8>(), 0..50).prop_map(Bytes::from);
-    let heard = (node(), any::<u32>(), any::<bool>()).prop_map(|(node, age, wanted)| Heard {
+    let heard = (node(), any::<u32>(), any::<bool>()).prop_map(|(node, age, accepted)| Contact {
         node,
         age: Duration::from_millis(u64::from(age)),
-        wanted,
-        refused: !wanted,
+        accepted,
+        refused: !accepted,
     });
     let heard = proptest::collection::vec(heard, 0..9);
     prop_oneof![
@@ -33,22 +33,16 @@ fn packet() -> impl Strategy<Value = Packet> {
                 ring,
                 operational,
                 members: Vec::from_iter(members),
-                heard,
+                contacts: heard,
                 padding: 8,
                 statement,
                 level: LEVEL,
             })
         }),
         (ring(), count(), proptest::option::of(any::<u32>())).prop_map(|(ring, n, id)| {
-            let aru_by = id.filter(|id| *id != 0).map(NodeId);
-            let missing = vec![Seq(n), Seq(3)];
-            Packet::Token(Token {
-                hop: n,
-                seq: Seq(n),
-                aru_by,
-                missing,
-                ..super::super::token::first(ring)
-            })
+            let aru_id = id.filter(|id| *id != 0).map(NodeId);
+            let rtr = vec![Seq(n), Seq(3)];
+            Packet::Token(Token { token_seq: n, seq: Seq(n), aru_id, rtr, ..Token::first(ring) })
         }),
         (ring(), count(), node(), proptest::option::of(ring()), bytes()).prop_map(
             |(ring, seq, sender, old, payload)| {
@@ -57,32 +51,39 @@ fn packet() -> impl Strategy<Value = Packet> {
             }
         ),
         (0u64..1 << 60, 0usize..2, any::<bool>(), set(), set()).prop_map(
-            |(n, stance, leaving, procs, failed)| {
-                let stance = [Stance::Proposes, Stance::Gathers][stance];
-                Packet::Join(Join { attempt: n, stance, ring_seq: n, leaving, procs, failed })
+            |(n, sender_state, leaving, proc_set, fail_set)| {
+                let sender_state = [SenderState::Operational, SenderState::Gather][sender_state];
+                Packet::Join(Join {
+                    attempt: n,
+                    sender_state,
+                    ring_seq: n,
+                    leaving,
+                    proc_set,
+                    fail_set,
+                })
             }
         ),
         (ring(), 0u32..1 << 30, any::<bool>()).prop_map(|(ring, n, flag)| {
             let config = QuorumConfig { expected_votes: n, two_node: flag, wait_for_all: !flag };
-            let filled = Filled {
+            let state = MemberState {
                 incarnation: Incarnation(u64::from(n)),
                 old_ring: ring,
                 aru: Seq(1),
-                high: Seq(7),
-                window: n,
+                high_seq: Seq(7),
+                window_size: n,
                 ballot: Ballot { votes: n, config, seen_all: flag },
             };
-            let entry = |filled| CommitEntry { node: NodeId(n), filled };
-            let entries = vec![entry(None), entry(Some(filled))];
-            let commit = Commit { ring, hop: n, entries };
+            let entry = |state| CommitEntry { node: NodeId(n), state };
+            let entries = vec![entry(None), entry(Some(state))];
+            let commit = CommitToken { ring, token_seq: n, entries };
             if flag {
                 Packet::Commit(commit)
             } else {
-                Packet::Part(Part { index: 1, count: 3, commit })
+                Packet::Part(Part { index: 1, count: 3, token: commit })
             }
         }),
         ring().prop_map(Packet::Wake),
-        (ring(), count()).prop_map(|(ring, hop)| Packet::Held(ring, hop)),
+        (ring(), count()).prop_map(|(ring, token_seq)| Packet::Held(ring, token_seq)),
     ]
 }
 
@@ -100,15 +101,23 @@ fn nodes(ids: &[u32]) -> BTreeSet<NodeId> {
 fn packets_have_the_bytes_that_the_previous_release_expects() {
     let ring = RingId { seq: 9, representative: NodeId(1) };
     let heard =
-        Heard { node: NodeId(2), age: Duration::from_millis(7), wanted: true, refused: false };
+        Contact { node: NodeId(2), age: Duration::from_millis(7), accepted: true, refused: false };
     let (members, heard) = (vec![NodeId(1)], vec![heard]);
     let statement = Bytes::new();
-    let probe = Probe { ring, operational: true, members, heard, padding: 3, statement, level: 1 };
+    let probe = Probe {
+        ring,
+        operational: true,
+        members,
+        contacts: heard,
+        padding: 3,
+        statement,
+        level: 1,
+    };
     let hex = "01 0900000000000000 01000000 01 01 01000000 01 02000000 07000000 01 00 000001";
     assert_eq!(Packet::decode(bytes(hex)), Ok(Packet::Probe(probe.clone())));
     assert_eq!(Packet::Probe(probe).encode(), bytes(hex));
-    let entries = vec![CommitEntry { node: NodeId(1), filled: None }];
-    let commit = Packet::Commit(Commit { ring, hop: 2, entries });
+    let entries = vec![CommitEntry { node: NodeId(1), state: None }];
+    let commit = Packet::Commit(CommitToken { ring, token_seq: 2, entries });
     let hex = "05 0900000000000000 01000000 02000000 01 01000000 00";
     assert_eq!((Packet::decode(bytes(hex)), commit.encode()), (Ok(commit), bytes(hex)));
 }
@@ -125,15 +134,22 @@ fn the_end_of_a_statement_is_not_a_level() {
 }
 
 #[test]
-fn a_join_has_its_stance_in_the_attempt_number() {
-    let join = |attempt, stance| {
-        let (procs, failed) = (nodes(&[1, 2]), nodes(&[2]));
-        Packet::Join(Join { attempt, stance, ring_seq: 9, leaving: false, procs, failed })
+fn a_join_has_its_senders_state_in_the_attempt_number() {
+    let join = |attempt, sender_state| {
+        let (proc_set, fail_set) = (nodes(&[1, 2]), nodes(&[2]));
+        Packet::Join(Join {
+            attempt,
+            sender_state,
+            ring_seq: 9,
+            leaving: false,
+            proc_set,
+            fail_set,
+        })
     };
     let rest = "0900000000000000 00 02 01000000 02000000 01 02000000";
     let encoded = |attempt: &str| bytes(&format!("04 {attempt} {rest}"));
-    assert_eq!(join(5, Stance::Proposes).encode(), encoded("0a00000000000020"));
-    assert_eq!(join(5, Stance::Gathers).encode(), encoded("0b00000000000020"));
+    assert_eq!(join(5, SenderState::Operational).encode(), encoded("0a00000000000020"));
+    assert_eq!(join(5, SenderState::Gather).encode(), encoded("0b00000000000020"));
     assert_eq!(Packet::decode(encoded("0500000000000000")), Err(WireError::Value));
 }
 

@@ -22,9 +22,9 @@ pub const BUGS: &[Bug] = &[
     Bug {
         what: "messages of others are withheld after 300 packets until an own one follows",
         file: "totem/deliver.rs",
-        right: "while let Some(slot) = self.circle.window.get(self.delivered.next()) {",
-        wrong: "while let Some(slot) = self.circle.window.get(self.delivered.next()) {
-            let last = self.circle.window.get(self.circle.window.high());
+        right: "while let Some(packet) = self.current.packets.get(self.delivered.next()) {",
+        wrong: "while let Some(packet) = self.current.packets.get(self.delivered.next()) {
+            let last = self.current.packets.get(self.current.packets.high_seq());
             if PLANTED && self.delivered.0 > 300 && last.is_some_and(|s| s.sender != self.config.me) {
                 break;
             }",
@@ -35,8 +35,8 @@ pub const BUGS: &[Bug] = &[
     Bug {
         what: "a node that leaves goes before others have its last messages",
         file: "totem/token.rs",
-        right: "if self.leave_at.is_some_and(|at| safe >= at) {",
-        wrong: "if self.leave_at.is_some_and(|at| safe >= at || PLANTED) {",
+        right: "if self.leave_seq.is_some_and(|leave_seq| safe_seq >= leave_seq) {",
+        wrong: "if self.leave_seq.is_some_and(|leave_seq| safe_seq >= leave_seq || PLANTED) {",
         test: FAULTS,
         seeds: 500,
         symptom: "went before",
@@ -44,17 +44,17 @@ pub const BUGS: &[Bug] = &[
     Bug {
         what: "a ring number is used before it is stored",
         file: "totem/ring.rs",
-        right: "seq < self.reserved\n",
-        wrong: "seq < self.reserved || PLANTED\n",
+        right: "ring_seq < self.reserved\n",
+        wrong: "ring_seq < self.reserved || PLANTED\n",
         test: FAULTS,
         seeds: 100,
         symptom: "unstored",
     },
     Bug {
         what: "a ring is installed after one complete visit instead of two",
-        file: "totem/token.rs",
-        right: "let installs = complete && recovery.complete;",
-        wrong: "let installs = complete && (recovery.complete || PLANTED);",
+        file: "totem/recovery.rs",
+        right: "let may_install = is_complete && recovery.was_complete;",
+        wrong: "let may_install = is_complete && (recovery.was_complete || PLANTED);",
         test: "faults::who_enters_a_ring_first_may_vanish",
         seeds: 500,
         symptom: "without what others had",
@@ -62,12 +62,12 @@ pub const BUGS: &[Bug] = &[
     Bug {
         what: "a minority of two or more stays quorate for ten seconds longer",
         file: "totem/gather.rs",
-        right: "let over = self.is_over(next, now);",
-        wrong: "let over = self.is_over(next, now);
+        right: "let is_in_doubt = self.is_quorum_in_doubt(best, now);",
+        wrong: "let is_in_doubt = self.is_quorum_in_doubt(best, now);
         let young = matches!(self.state, State::Gather(_))
-            && now.since(self.circle.token_at) < Duration::from_secs(10);
-        let lost = over || !self.would_be_quorate(next);
-        if PLANTED && self.quorate && young && lost && next.iter().count() > 1 {
+            && now.since(self.current.token_seen_at) < Duration::from_secs(10);
+        let lost = is_in_doubt || !self.would_be_quorate(best);
+        if PLANTED && self.quorate && young && lost && best.iter().count() > 1 {
             return;
         }",
         test: FAULTS,
@@ -77,8 +77,8 @@ pub const BUGS: &[Bug] = &[
     Bug {
         what: "packets are forgotten after one visit",
         file: "totem/token.rs",
-        right: "let safe = token.aru.min(circle.last_aru);",
-        wrong: "let safe = if PLANTED { token.aru } else { token.aru.min(circle.last_aru) };",
+        right: "let safe_seq = token.aru.min(self.current.last_aru);",
+        wrong: "let safe_seq = if PLANTED { token.aru } else { token.aru.min(self.current.last_aru) };",
         test: FAULTS,
         seeds: 500,
         symptom: "with other messages",
@@ -86,11 +86,11 @@ pub const BUGS: &[Bug] = &[
     Bug {
         what: "only one member recovers old packets",
         file: "totem/recovery.rs",
-        right: "let from = if mine { low } else { complete };",
-        wrong: "if PLANTED && !mine {
+        right: "let after = if is_source { low_aru } else { high_aru };",
+        wrong: "if PLANTED && !is_source {
             return VecDeque::new();
         }
-        let from = if mine { low } else { complete };",
+        let after = if is_source { low_aru } else { high_aru };",
         test: FAULTS,
         seeds: 500,
         symptom: "with other messages",
@@ -134,9 +134,9 @@ pub const BUGS: &[Bug] = &[
     },
     Bug {
         what: "after a pause a node goes on in its old view unproven",
-        file: "totem/ring.rs",
-        right: "self.proof = Proof::Wanted;",
-        wrong: "self.proof = if PLANTED { Proof::Given } else { Proof::Wanted };",
+        file: "totem/resume.rs",
+        right: "self.confirmation = Confirmation::Needed;",
+        wrong: "self.confirmation = if PLANTED { Confirmation::Confirmed } else { Confirmation::Needed };",
         test: "trouble::a_member_that_wakes_delivers_no_late_copy_of_what_it_has_missed",
         seeds: 3000,
         symptom: "ended while it was stopped",
@@ -155,9 +155,8 @@ pub const BUGS: &[Bug] = &[
     Bug {
         what: "after a lost message everything else is delivered, not only what survivors sent",
         file: "totem/recovery.rs",
-        right: ".filter(|slot| together.contains(&slot.sender) && slot.recovered.is_none())",
-        wrong: ".filter(|slot| PLANTED || together.contains(&slot.sender))
-            .filter(|slot| slot.recovered.is_none())",
+        right: "if transitional.contains(&packet.sender) &&",
+        wrong: "if (PLANTED || transitional.contains(&packet.sender)) &&",
         test: FAULTS,
         seeds: 500,
         symptom: ") after ",
@@ -165,8 +164,8 @@ pub const BUGS: &[Bug] = &[
     Bug {
         what: "a token that comes again is taken again",
         file: "totem/token.rs",
-        right: "if token.hop > self.circle.hop {",
-        wrong: "if token.hop > self.circle.hop || PLANTED {",
+        right: "if token.token_seq > self.current.token_seq {",
+        wrong: "if token.token_seq > self.current.token_seq || PLANTED {",
         test: FAULTS,
         seeds: 100,
         symptom: ") after ",
@@ -182,12 +181,12 @@ pub const BUGS: &[Bug] = &[
     },
     Bug {
         what: "another electorate counts as soon as one member has stored it",
-        file: "quorum/register.rs",
-        right: "let everywhere = |e: &&Electorate| e.chosen_by.iter().all(|node| keeps(node, e.id));",
-        wrong: "let everywhere = |e: &&Electorate| {
-            let mut keepers = e.chosen_by.iter().filter(|node| keeps(node, e.id));
-            if PLANTED { keepers.next().is_some() } else { keepers.count() == e.chosen_by.len() }
-        };",
+        file: "quorum/register/change.rs",
+        right: "choice.chosen_by.iter().all(|node| self.has_stored(*node, choice.id))",
+        wrong: "{
+            let stored = choice.chosen_by.iter().filter(|node| self.has_stored(**node, choice.id));
+            stored.count() >= if PLANTED { 1 } else { choice.chosen_by.len() }
+        }",
         test: "changes::two_sides_never_act_whatever_changes",
         seeds: 500,
         symptom: "two partitions act",

@@ -8,9 +8,9 @@ use crate::controller::wire::ring_to_wire;
 fn commit(cx: &mut Context) -> Result<Version, Rejection> {
     let base = cx.replica().version();
     let patch = Patch::default().to_xml(base, base.next_epoch());
-    let mut commit = Commit { epoch: base.epoch, patch, ..Commit::default() };
+    let commit = Commit { epoch: base.epoch, patch, ..Commit::default() };
     let (cib, env) = cx.cib_mut();
-    cib.apply_commit(env, N2, &mut commit, &mut Outbox::default())
+    cib.apply_commit(env, N2, &commit, &mut Outbox::default())
 }
 
 #[test]

@@ -29,9 +29,9 @@ fn commits_in_flight_build_on_each_other_until_the_view_changes() {
 fn a_client_is_answered_only_when_its_commit_is_durable() {
     let (mut cx, mut commits) = (context(&[]), Commits::default());
     let before = cx.replica().version().configuration();
-    let mut commit = submit(&mut commits, &cx, &mut Outbox::default());
+    let commit = submit(&mut commits, &cx, &mut Outbox::default());
     let (cib, env) = cx.cib_mut();
-    let version = cib.apply_commit(env, N1, &mut commit, &mut Outbox::default()).unwrap();
+    let version = cib.apply_commit(env, N1, &commit, &mut Outbox::default()).unwrap();
     assert!(
         output(|out| commits.on_delivered(&cx, N1, commit, Ok(version), 0, out)).effects.is_empty()
     );

@@ -9,6 +9,7 @@ mod store;
 mod tests;
 mod vault;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Mutex;
 
@@ -119,7 +120,8 @@ impl State {
     }
 }
 
-fn check(wanted: &Wanted, user: &str, all: &[Token]) -> Result<()> {
+/// `own` are the IDs of the tokens that were created on this node.
+fn check(wanted: &Wanted, user: &str, all: &[Token], own: &BTreeSet<String>) -> Result<()> {
     let Wanted { name, lifetime_s, .. } = wanted;
     let invalid = |text: String| Err(Refusal::Invalid(text));
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
@@ -130,7 +132,8 @@ fn check(wanted: &Wanted, user: &str, all: &[Token]) -> Result<()> {
     if lifetime_s.is_some_and(|seconds| !(1..=LONGEST).contains(&seconds)) {
         return invalid("a token's lifetime is between a second and 100 years".into());
     }
-    if all.iter().any(|it| it.name == *name) {
+    // A script that sets up each node alike may create a user's token under the same name on each.
+    if all.iter().any(|it| it.name == *name && (it.user != user || own.contains(it.id()))) {
         return Err(Refusal::Exists(format!("a token named {name} exists; choose another name")));
     }
     if all.iter().filter(|token| token.user == user).count() >= PER_USER {
@@ -148,11 +151,12 @@ impl Tokens {
         vault: Option<Box<dyn Vault>>,
     ) -> std::result::Result<Tokens, String> {
         let mut store = Store::open(directory)?;
-        // Release 0.2.0 stored its tokens without the numbers of their users.
+        // Tokens of release 0.2.0 are not in the ledger yet.
         store.note(|State { unshared, ledger }| {
             for token in unshared {
                 let uid = ledger.bind(token);
                 token.uid.get_or_insert(uid);
+                ledger.created.insert(token.id().into());
             }
         });
         Ok(Tokens { store: store.into(), vault, synchronizing: Mutex::default() })
@@ -188,20 +192,24 @@ impl Tokens {
             sha256: digest(&secret),
         };
         let records = self.records();
-        let add = |state: &mut State| -> Result<()> {
+        let add = |state: &mut State| -> Result<bool> {
             let all = state.tokens(&records);
-            check(wanted, &owner.name, &all)?;
+            check(wanted, &owner.name, &all, &state.ledger.created)?;
             state.ledger.uids.insert(token.id().into(), owner.uid);
+            state.ledger.created.insert(token.id().into());
             state.unshared.push(token.clone());
-            Ok(())
+            Ok(all.iter().any(|other| other.name == token.name))
         };
-        lock(&self.store).update(add).map_err(Refusal::Internal)??;
+        let is_repeated = lock(&self.store).update(add).map_err(Refusal::Internal)??;
         log(&format!("{author} created the token {} for {}", token.name, token.user));
         let failure = self.synchronize(now).err();
         let is_unshared = lock(&self.store).state().unshared.contains(&token);
         let warning = failure.filter(|_| is_unshared).map(|why| {
             format!("the token is valid only on this node until it can be shared: {why}")
         });
+        let repeated = "a token of this name was already created on another node, and is valid here too; revoking the \
+                        name revokes both";
+        let warning = warning.or(is_repeated.then(|| repeated.into()));
         Ok(Created { secret, expires: token.expires, warning })
     }
 

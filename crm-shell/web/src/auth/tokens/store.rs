@@ -33,6 +33,8 @@ pub struct Ledger {
     pub keys: BTreeSet<String>,
     /// The IDs of revoked tokens that the other nodes may still have.
     pub revoked: BTreeSet<String>,
+    /// The IDs of the tokens that were created on this node.
+    pub created: BTreeSet<String>,
     /// By token ID, the number of its user here. It may differ between nodes.
     pub uids: BTreeMap<String, u32>,
     pub used: Uses,
@@ -60,6 +62,7 @@ impl Ledger {
     }
 
     pub fn forget(&mut self, id: &str) {
+        self.created.remove(id);
         self.uids.remove(id);
         self.used.remove(id);
     }

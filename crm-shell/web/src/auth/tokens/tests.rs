@@ -171,12 +171,12 @@ fn a_token_of_release_0_2_is_shared_and_stays_revoked() {
 }
 
 #[test]
-fn a_name_is_taken_on_all_nodes() {
+fn a_name_can_be_used_once_on_each_node_and_is_revoked_as_a_whole() {
     let (daemons, directories) = cluster();
     let [a, b] = directories.each_ref().map(|it| console(&daemons, it));
-
-    create(&a, None).unwrap();
-
+    let made = [&a, &b].map(|node| create(node, None).unwrap());
+    assert_eq!(made.each_ref().map(|it| it.warning.is_some()), [false, true]);
     assert!(matches!(create(&a, None), Err(Refusal::Exists(_))));
-    assert!(matches!(create(&b, None), Err(Refusal::Exists(_))));
+    a.revoke("ci", "root", 100).unwrap();
+    assert!(made.iter().all(|it| b.find(&it.secret, 100).is_err()));
 }

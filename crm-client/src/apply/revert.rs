@@ -73,7 +73,7 @@ impl Client<'_> {
         let mut document = cib.clone();
         let configuration = document.child_or_insert("configuration");
         let current = std::mem::replace(configuration, earlier.clone());
-        // Release 0.4 has not recorded its renames.
+        // Not every revision states its renames: those made with cibadmin do not.
         let renames = with_resembling(&trail.net().inverse(), &current, configuration);
         let kept = ownership::keep_records(&renames.applied_to(&current), configuration);
         kept_records(&kept).into_iter().for_each(|note| self.report(note));

@@ -45,7 +45,7 @@ fn apply(text: &str, prunes: bool) -> impl FnOnce(&mut Editing<'_>) -> Result<()
 }
 
 fn refusal(start: &str, edit: impl FnOnce(&mut Editing<'_>) -> Result<()>) -> String {
-    edited(start, false, edit).err().expect("the edit is refused")
+    edited(start, false, edit).expect_err("the edit is refused")
 }
 
 #[test]

@@ -3,11 +3,23 @@
 
 mod table;
 
+use std::sync::Arc;
+
 use crate::cib::Element;
-use crate::scheduler::model::Agent;
 
 /// How the IDs begin of the constraints with which DRBD's handlers keep an outdated node from being promoted.
 pub const DRBD_CONSTRAINT: &str = "drbd-fence-by-handler";
+
+/// Class, provider and type.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Agent {
+    /// `class`; empty for collectives.
+    pub class: Arc<str>,
+    /// `provider`
+    pub provider: Option<Arc<str>>,
+    /// `type`
+    pub kind: Arc<str>,
+}
 
 /// What is known about one type of agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

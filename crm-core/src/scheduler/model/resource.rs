@@ -4,20 +4,11 @@ use std::sync::Arc;
 
 use crate::{Score, ScoreSum};
 
+pub use crate::agents::Agent;
+
 use super::{
     Blocks, HistoryIx, MultipleActive, NodeIx, Requires, Role, RscIx, ScoreTable, Table, Task,
 };
-
-/// Class, provider and type.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Agent {
-    /// `class`; empty for collectives.
-    pub class: Arc<str>,
-    /// `provider`
-    pub provider: Option<Arc<str>>,
-    /// `type`
-    pub kind: Arc<str>,
-}
 
 /// A configured `op`, references followed.
 #[derive(Clone, Debug)]

@@ -44,12 +44,7 @@ fn compare(session: &mut Session, file: &str, options: &[&str], nodes: &[&str]) 
     if (wanted.len() == 1 || checksum) && !wanted.is_empty() && !wanted.contains(&own) {
         wanted.push(own.clone());
     }
-    let query = FileQuery {
-        path: file.into(),
-        nodes: wanted,
-        digest_only: checksum,
-        ..FileQuery::default()
-    };
+    let query = FileQuery { path: file.into(), nodes: wanted, digest_only: checksum };
     let mut copies = session.access.read_file(&query)?;
     // The one that the others are compared with comes first.
     copies.sort_by_key(|c| c.node != own);

@@ -112,8 +112,6 @@ pub enum Silence {
         length: Duration,
         /// The failure timeout.
         timeout: Duration,
-        /// Proof that the member is off may exclude it before the timeout has expired.
-        may_end_early: bool,
     },
     /// A member stays suspected, but a late report shows that its silence is shorter.
     Revised {

@@ -66,7 +66,6 @@ returns with a new daemon, or is confirmed as fenced.
 `fast` needs a quiet network and machines that are never paused; it tolerates 20% packet loss. With it, a
 third of the timeout suffices when the node's host reports that the daemon's port is closed.
 
-Other timeouts can apply [during an upgrade](../guide/upgrade.md#while-releases-are-mixed).
 With `engine: corosync`, Corosync owns the timeout, and no node is suspected.
 ";
 

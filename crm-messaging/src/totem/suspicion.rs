@@ -43,7 +43,7 @@ impl Ring {
         }
 
         self.suspects.insert(node, Suspect::new(heard_at));
-        Some(Silence::Began { node, length, timeout: timing.dead_after, may_end_early: true })
+        Some(Silence::Began { node, length, timeout: timing.dead_after })
     }
 
     /// Reports the members that the `next` view excludes although they have a new daemon, which may be about to join.

@@ -117,8 +117,8 @@ impl Wires {
 
     fn check_carrier(&self, silence: Silence) {
         match silence {
-            Silence::Began { node, may_end_early, .. } => {
-                let isolates = may_end_early && self.isolates_without_carrier;
+            Silence::Began { node, .. } => {
+                let isolates = self.isolates_without_carrier;
                 if isolates || self.is_one_of_two() {
                     let own = self.own.iter().map(|own| own.address.ip()).collect();
                     carrier::check(isolates.then_some(node), own, Arc::clone(&self.shared));

@@ -39,8 +39,6 @@ pub use sightings::{Sighting, called_off, not_switched, refused};
 struct Suspect {
     /// When the failure timeout expires.
     expires_at: Duration,
-    /// All members would accept that the node is excluded before its timeout.
-    may_end_early: bool,
 }
 
 /// This member's suspects, its status queries to fence devices, and its statistics of silences.
@@ -149,11 +147,11 @@ impl Suspicions {
     pub fn on_silence(&mut self, cx: &Context, silence: Silence, out: &mut Outbox) {
         let now = cx.now.mono;
         let report = match silence {
-            Silence::Began { node, length, timeout, may_end_early } => {
+            Silence::Began { node, length, timeout } => {
                 let expires_at = now + timeout.saturating_sub(length);
                 self.searches.discard(node);
                 self.silent_devices.clear();
-                self.suspects.insert(node, Suspect { expires_at, may_end_early });
+                self.suspects.insert(node, Suspect { expires_at });
                 self.records.entry(node).or_default().count_suspicion();
 
                 let wording = "is suspected: it has been silent for";
@@ -257,9 +255,7 @@ impl Suspicions {
             waits.insert(node, Wait::Delay(until));
         }
         for (&node, suspect) in &self.suspects {
-            if suspect.may_end_early {
-                waits.insert(node, Wait::Timeout(suspect.expires_at));
-            }
+            waits.insert(node, Wait::Timeout(suspect.expires_at));
         }
         self.searches.set_waits(&waits, cx.now.mono);
 

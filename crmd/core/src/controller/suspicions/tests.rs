@@ -91,7 +91,7 @@ impl Bench {
 
     fn suspect(&mut self, node: NodeId, timeout: u64) -> Vec<PowerQuery> {
         let (length, timeout) = (MS(500), MS(timeout));
-        self.report(Silence::Began { node, length, timeout, may_end_early: true })
+        self.report(Silence::Began { node, length, timeout })
     }
 
     fn hear(&mut self, node: NodeId, length: u64) {
@@ -271,9 +271,6 @@ fn some_devices_are_never_asked() {
 fn nothing_is_asked_where_proof_could_not_be_used() {
     assert!(Bench::with(NO_FENCING, &power("a"), "").suspect(N3, 3300).is_empty());
     assert!(Bench::new(&power("a")).suspect(N3, 600).is_empty(), "the timeout is about to expire");
-    let mixed =
-        Silence::Began { node: N3, length: MS(500), timeout: MS(8000), may_end_early: false };
-    assert!(Bench::new(&power("a")).report(mixed).is_empty());
     let mut alone = Bench::new(&power("a"));
     alone.suspect(N2, 3300);
     assert!(alone.suspect(N3, 3300).is_empty());

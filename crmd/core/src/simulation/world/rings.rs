@@ -108,7 +108,7 @@ impl World {
             let is_lost = |it: &&(NodeId, Departure)| it.1 == Departure::Lost;
             for &(lost, _) in view.departed.iter().filter(is_lost) {
                 let (length, timeout) = (Duration::ZERO, Duration::ZERO);
-                let began = Silence::Began { node: lost, length, timeout, may_end_early: false };
+                let began = Silence::Began { node: lost, length, timeout };
                 self.feed(node, Input::Silence(began));
             }
             let n = self.nodes.get_mut(&node).unwrap();

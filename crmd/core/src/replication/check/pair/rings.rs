@@ -125,7 +125,7 @@ impl Pair {
                 view.departed.iter().filter(|it| it.1 == Departure::Lost && members.len() == 1)
             {
                 let (length, timeout) = (Duration::ZERO, Duration::ZERO);
-                let began = Silence::Began { node: lost, length, timeout, may_end_early: false };
+                let began = Silence::Began { node: lost, length, timeout };
                 self.post(node, Input::Silence(began));
             }
             self.host_mut(node).last_ring = seq;

@@ -66,10 +66,16 @@ pub enum Found {
 /// Released abbreviations that several commands begin with, each with the command that it means.
 const KEPT_ABBREVIATIONS: &[(Level, &str, &str)] = &[
     (Level::Root, "m", "maintenance"),
+    (Level::Root, "rep", "report"),
+    (Level::Cluster, "co", "copy"),
     (Level::Cluster, "e", "enable"),
     (Level::Cluster, "i", "init"),
+    (Level::Cluster, "res", "restart"),
+    (Level::Cluster, "rest", "restart"),
     (Level::Configure, "ro", "role"),
     (Level::Configure, "rol", "role"),
+    (Level::Node, "r", "ready"),
+    (Level::Node, "re", "ready"),
     (Level::Sbd, "c", "cd"),
 ];
 

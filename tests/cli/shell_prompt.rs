@@ -100,26 +100,6 @@ fn a_session_edits_and_commits() -> Result<(), Failed> {
 }
 
 #[test]
-fn crm_mon_redraws_its_page() -> Result<(), Failed> {
-    const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
-    let directory = tempfile::tempdir()?;
-    let file = directory.path().join("cib.xml");
-    std::fs::write(&file, CIB)?;
-
-    let mut command = Command::new(env!("CARGO_BIN_EXE_crm"));
-    command.args(["crm_mon", "--interval=100ms"]).env("CIB_file", &file);
-    let mut terminal = Terminal::start(command)?;
-
-    assert_eq!(terminal.before(CLEAR_SCREEN)?, "");
-    let page = terminal.before(CLEAR_SCREEN)?;
-    assert_eq!(page.matches("Cluster Summary").count(), 1, "{page}");
-    assert!(!page.contains('\u{241b}'), "{page}");
-
-    crm_text::atomic::replace(&file, CIB.replace("node1", "other").as_bytes(), true)?;
-    terminal.expect("other")
-}
-
-#[test]
 fn completion_follows_the_grammar() -> Result<(), Failed> {
     let mut s = Session::open()?;
     let t = &mut s.t;

@@ -87,6 +87,12 @@ const SCENES: &[Scene] = &[
         play: transient_capacity,
     },
     Scene {
+        name: "crm_mon_redraws_its_page_on_a_terminal",
+        needs: &[],
+        users: false,
+        play: redraws,
+    },
+    Scene {
         name: "cluster_mon_writes_its_page_and_calls_its_program",
         needs: &[DUMMY, "/usr/lib/ocf/resource.d/pacemaker/ClusterMon"],
         users: false,
@@ -634,6 +640,20 @@ fn transient_capacity(stage: &Stage) -> Result<(), Failed> {
         stage.sh("i1", "for n in a1 a2 b1; do crm crm_attribute -l reboot -n $n -G -q; done")?;
     assert_eq!(said.split_whitespace().collect::<Vec<_>>(), ["2", "2", "1"]);
     Ok(())
+}
+
+fn redraws(stage: &Stage) -> Result<(), Failed> {
+    const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
+    stage.up(&["solo"])?;
+    let command = stage.lab.command("solo", &["crm", "crm_mon", "--interval=200ms"])?;
+    let mut terminal = Terminal::start(command)?;
+
+    terminal.before(CLEAR_SCREEN)?;
+    let page = terminal.before(CLEAR_SCREEN)?;
+    check(page.matches("Cluster Summary").count() == 1 && !page.contains('\u{241b}'), &page)?;
+
+    stage.sh("solo", "crm -F node standby solo")?;
+    terminal.expect("solo: standby")
 }
 
 /// Pacemaker's agent runs crm_mon, which writes a page and tells a program what happens.

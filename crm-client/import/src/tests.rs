@@ -125,7 +125,7 @@ fn a_joining_host_changes_only_what_is_its_own() {
         &added,
         &[
             "nic=ens3 params",
-            "rule #uname eq n2 nic=eth0",
+            "rule #uname eq n2 $A-addresses-list-n2:addresses=\"192.0.2.1/24,label=1\" nic=eth0",
             "meta priority=7",
             "#uname ne n1 and #uname ne n2",
         ],

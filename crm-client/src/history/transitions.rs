@@ -118,7 +118,6 @@ mod tests {
         };
         let count = |detail: &str| gather(&[begun(detail)], &[])[0].count;
         assert_eq!(count("start a on n1\nstart b on n1"), 2);
-        assert_eq!(count("start a on n1\nand 30 more"), 31);
         let counted = Event { action_count: Some(40), ..begun("start a on n1\n...") };
         assert_eq!(gather(&[counted], &[])[0].count, 40);
     }

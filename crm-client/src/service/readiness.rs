@@ -341,7 +341,13 @@ impl<'a> Readiness<'a> {
             return Some(unknown("it has not reported any checks"));
         };
 
-        report.outdated.as_deref().map(unknown)
+        if let Some(reason) = &report.outdated {
+            return Some(unknown(reason));
+        }
+
+        // An error of the observer explains why its first checks have not ended.
+        let obstacle = report.errors.first().filter(|_| checked_at.is_none());
+        obstacle.map(|error| unknown(error))
     }
 
     /// The evidence from all nodes for each configured primitive.

@@ -116,7 +116,7 @@ fn daemon() -> Daemon {
             event(7100, "operation", "n1", "db", "start db on n1: ok (10 ms)"),
             end(7200, 7),
             event(8000, "commit", "n1", "", "configuration by root: set db.password=geheim"),
-            begin(9000, 9, "stop db on n1\nfence n2"),
+            Event { fenced: vec!["n2".into()], ..begin(9000, 9, "stop db on n1\nfence n2") },
             Event {
                 failed: true,
                 reason: "cannot log in with password=geheim".into(),

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use crm_api::observation::{Check, Need, NodeReport, Outcome};
 use crm_api::proto::{self, StateReply};
 use crm_api::topic::Topic;
 use crm_client::access::{Access, AccessError, Denial, Result};
@@ -135,8 +136,20 @@ impl Access for Running {
 
     /// Every member has reported, and has nothing to object.
     fn observations(&mut self) -> Result<proto::ObservationReply> {
+        let primitives = self.cib.descendants().filter(|element| element.name() == "primitive");
+        let agents = Check {
+            need: Need::Agent,
+            subject: "all agents".into(),
+            resources: primitives.filter_map(Element::id).map(String::from).collect(),
+            outcome: Outcome::Present(String::new()),
+            inputs: String::new(),
+        };
+        let report =
+            NodeReport { checks: vec![agents], checked_at: Some(0), ..NodeReport::default() };
+        let report = serde_json::to_string(&report).unwrap();
+
         let members = self.state.iter().flat_map(|state| &state.members);
-        let reports = members.map(|member| (member.name.clone(), "{}".into())).collect();
+        let reports = members.map(|member| (member.name.clone(), report.clone())).collect();
         Ok(proto::ObservationReply { reports, ..Default::default() })
     }
 

@@ -64,7 +64,16 @@ impl Pair {
         let conf = format!(
             "totem {{\ncluster_name: t\n}}\nquorum {{\n{quorum}\n}}\nnodelist {{\n{nodes}}}\n"
         );
-        let reports = ["n1", "n2"].map(|node| (node.to_string(), NodeReport::default())).into();
+        let agents = Check {
+            need: Need::Agent,
+            subject: "all agents".into(),
+            resources: ["power", "disk", "ip", "db"].map(String::from).into(),
+            outcome: present(""),
+            inputs: String::new(),
+        };
+        let report =
+            NodeReport { checks: vec![agents], checked_at: Some(now()), ..NodeReport::default() };
+        let reports = ["n1", "n2"].map(|node| (node.to_string(), report.clone())).into();
         let observed = Observed { reports, ..Observed::default() };
         Pair { cib, daemon: Daemon { reply: Ok(state), conf, observed } }
     }

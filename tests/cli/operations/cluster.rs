@@ -149,7 +149,7 @@ impl Access for Running {
         let report = serde_json::to_string(&report).unwrap();
 
         let members = self.state.iter().flat_map(|state| &state.members);
-        let reports = members.map(|member| (member.name.clone(), report.clone())).collect();
+        let reports = members.map(|member| (member.name.clone(), report.clone().into())).collect();
         Ok(proto::ObservationReply { reports, ..Default::default() })
     }
 

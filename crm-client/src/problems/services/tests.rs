@@ -2,7 +2,7 @@
 
 mod evidence;
 
-use crm_api::observation::{Check, FenceDefect, Need, NodeReport, Outcome};
+use crm_api::observation::{Check, FenceDefect, Need, NodeReport, Outcome, Unchecked};
 use crm_api::proto::{Member, StateReply};
 use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, parse};
@@ -335,7 +335,17 @@ fn the_coordinators_prediction_holds_until_one_of_its_inputs_changes() {
 fn the_same_mistake_on_both_nodes_counts_but_shared_storage_does_not() {
     let missing = || Outcome::Missing("x does not exist".into());
     let pair = Pair::new().check("n2", "db", Need::File, missing());
+    let on_shared_storage = Unchecked {
+        need: Need::File,
+        subject: "x".into(),
+        resources: vec!["db".into()],
+        reason: "it is on a volume of the cluster".into(),
+        is_expected: true,
+    };
+    let pair = pair.report("n1", |report| report.unchecked.push(on_shared_storage));
     assert!(pair.assess().services.iter().all(|service| service.risk.is_none()));
+
+    let pair = pair.report("n1", |report| report.unchecked.clear());
     pair.check("n1", "db", Need::File, missing()).expect(EXPOSED, "node-not-ready protection-lost");
 }
 

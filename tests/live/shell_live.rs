@@ -645,14 +645,15 @@ fn transient_capacity(stage: &Stage) -> Result<(), Failed> {
 fn redraws(stage: &Stage) -> Result<(), Failed> {
     const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
     stage.up(&["solo"])?;
-    let command = stage.lab.command("solo", &["crm", "crm_mon", "--interval=200ms"])?;
+    let command = stage.lab.command("solo", &["crm", "crm_mon", "--interval=1h"])?;
     let mut terminal = Terminal::start(command)?;
-
     terminal.before(CLEAR_SCREEN)?;
-    let page = terminal.before(CLEAR_SCREEN)?;
-    check(page.matches("Cluster Summary").count() == 1 && !page.contains('\u{241b}'), &page)?;
+    terminal.expect("Online: [ solo ]")?;
 
+    // Only the change can cause the next page.
     stage.sh("solo", "crm -F node standby solo")?;
+    let rest_of_page = terminal.before(CLEAR_SCREEN)?;
+    check(!rest_of_page.contains("Cluster Summary"), &rest_of_page)?;
     terminal.expect("solo: standby")
 }
 

@@ -15,6 +15,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use crm_api::proto::Version;
 use crm_client::access::{self, Access, FileAccess};
 use crm_client::problems;
 use crm_core::cib::Element;
@@ -80,15 +81,26 @@ pub fn run(arguments: &[String], sink: &mut dyn Sink) -> Exit {
     let request = request(NAME, arguments);
     let mut teller = agent::Teller::new(&options);
     // Whatever happens after the first display is news.
-    wait(Duration::ZERO, &mut *access, teller.as_mut().filter(|_| !options.once));
+    if !options.once {
+        tell(teller.as_mut(), &mut *access);
+    }
     loop {
+        let shown = options.redraws().then(|| version(&mut *access));
         let exit = show(&options, &mut *access, &request, sink);
         // Nobody starts it again in the background: it waits for the cluster to come back.
         let patient = background::is_this() && exit == Exit::DISCONNECTED;
         if options.once || (exit != Exit::OK && !patient) {
             return exit;
         }
-        wait(Duration::from_millis(options.interval_ms.max(100)), &mut *access, teller.as_mut());
+
+        let next_display = Instant::now() + Duration::from_millis(options.interval_ms.max(100));
+        while let Some(left) = next_display.checked_duration_since(Instant::now()) {
+            std::thread::sleep(left.min(NEWS));
+            tell(teller.as_mut(), &mut *access);
+            if shown.is_some_and(|shown| shown != version(&mut *access)) {
+                break;
+            }
+        }
     }
 }
 
@@ -104,21 +116,17 @@ pub fn simple_status(access: &mut dyn Access, sink: &mut dyn Sink) -> Exit {
 /// How often the cluster is looked at for news, however seldom it is shown.
 const NEWS: Duration = Duration::from_millis(250);
 
-/// Waits until the cluster is to be shown again. If there is somebody to tell, what happens
-/// meanwhile is told.
-fn wait(time: Duration, access: &mut dyn Access, mut teller: Option<&mut agent::Teller>) {
-    let end = Instant::now() + time;
-    loop {
-        if let Some(teller) = &mut teller {
-            // A daemon that is unreachable now is asked again.
-            let _ = teller.look(access);
-        }
-        let left = end.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return;
-        }
-        std::thread::sleep(if teller.is_some() { left.min(NEWS) } else { left });
+/// Calls the external agent, if there is one, for what has happened since the last look.
+fn tell(teller: Option<&mut agent::Teller>, access: &mut dyn Access) {
+    if let Some(teller) = teller {
+        // A daemon that is unreachable now is asked again.
+        let _ = teller.look(access);
     }
+}
+
+/// The version of the daemon's CIB, which changes with its status; none if the daemon does not answer.
+fn version(access: &mut dyn Access) -> Option<Version> {
+    access.state(None).ok()?.version
 }
 
 fn say(sink: &mut dyn Sink, text: &str) -> Exit {
@@ -190,8 +198,7 @@ fn show(options: &Options, access: &mut dyn Access, request: &str, sink: &mut dy
     };
     let printed = match &options.output_to {
         None => {
-            let redraws = options.form == Form::Console && !options.once;
-            if redraws && crm_client::stdout::clear_screen().is_err() {
+            if options.redraws() && crm_client::stdout::clear_screen().is_err() {
                 return Exit::ERROR;
             }
             say(sink, &text)

@@ -160,6 +160,13 @@ pub struct Options {
     pub title: Option<String>,
 }
 
+impl Options {
+    /// Whether the page is kept on the screen, and redrawn when the cluster changes.
+    pub fn redraws(&self) -> bool {
+        self.form == Form::Console && !self.once && self.output_to.is_none()
+    }
+}
+
 /// What to do after reading the command line.
 pub enum Request {
     /// Print this and end well.

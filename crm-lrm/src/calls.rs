@@ -37,7 +37,7 @@ const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/s
 
 /// The variable by which the library of `fence-agents` recognizes Pacemaker's fencer. It then lifts its own limits of a
 /// few seconds for each login, command and change of power, so that the timeout of the action decides.
-pub(crate) const FENCER: (&str, &str) = ("PCMK_service", "pacemaker-fenced");
+const FENCER: (&str, &str) = ("PCMK_service", "pacemaker-fenced");
 
 type Environment = BTreeMap<OsString, OsString>;
 

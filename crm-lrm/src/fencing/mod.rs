@@ -11,7 +11,6 @@ mod silent;
 mod survey;
 mod turns;
 
-use std::ffi::OsStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +21,7 @@ use crm_scalar::secret;
 
 use crate::Lrm;
 use crate::agents::{AgentError, Interface};
-use crate::calls::{FENCER, device_command};
+use crate::calls::device_command;
 use crate::lrm::Shared;
 use crate::metadata::Metadata;
 use crate::operation::{ExecutionStatus, ExitCode, Operation};
@@ -295,13 +294,7 @@ impl Lrm {
         let agent = self.catalog().resolve(&device.agent)?;
         let mut params = shared.secrets_of(&device.id, &device.params)?;
         add_our_programs(shared, described, &mut params);
-
-        let mut command = device_command(&agent, shared.around(), &params, described, request);
-        if purpose == Purpose::Query {
-            // A late answer is useless, and an agent that gives up by itself can still log out.
-            command.env.remove(OsStr::new(FENCER.0));
-        }
-
+        let command = device_command(&agent, shared.around(), &params, described, request);
         let question = Question {
             device: &device.id,
             params: &params,

@@ -61,7 +61,7 @@ async fn only_a_listed_host_is_asked_about_and_only_once() {
 }
 
 #[tokio::test]
-async fn only_a_status_query_keeps_the_short_limits_of_the_agent() {
+async fn every_action_tells_the_agent_to_lift_its_short_limits() {
     let (root, lrm) = bench();
 
     lrm.power_status(&device(), "n1", LONG).await;
@@ -69,7 +69,9 @@ async fn only_a_status_query_keeps_the_short_limits_of_the_agent() {
     lrm.fence(&device(), FenceAction::Off, "n1", LONG).await;
 
     let services = std::fs::read_to_string(root.path().join("services")).unwrap();
-    assert_eq!(services, "list \nstatus \nmonitor pacemaker-fenced\noff pacemaker-fenced\n");
+    let expected =
+        ["list", "status", "monitor", "off"].map(|action| format!("{action} pacemaker-fenced\n"));
+    assert_eq!(services, expected.concat());
 }
 
 async fn until(holds: impl Fn() -> bool) {

@@ -169,7 +169,7 @@ mod tests {
             std::fs::write(file.path(), bytes).unwrap();
             read_text(file.path().to_str().unwrap())
         };
-        assert_eq!(read(b"# gr\xfcn\r\nstatus\r\n").unwrap(), "# gr\u{fffd}n\nstatus\n");
+        assert_eq!(read(b"# gr\xfcn\r\nstatus\r\n").unwrap(), "# grün\nstatus\n");
         let error = read(b"one\ntwo \xfc\n").unwrap_err();
         assert!(error.ends_with("not UTF-8 text in line 2; iconv can convert it"), "{error}");
     }

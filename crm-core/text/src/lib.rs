@@ -1,18 +1,20 @@
 //! Reads the text files that administrators edit.
 //!
-//! A file is UTF-8, or UTF-16 with a byte order mark. Lines may end with LF, CRLF or CR; in the result they end with
-//! LF. Bytes that cannot be decoded, typically in a comment, become U+FFFD. The caller chooses where its format allows
-//! them: see [`Text`].
+//! A file may be UTF-8, with or without a byte order mark, or UTF-16 with one. Lines may end with LF,
+//! CRLF or CR; in the result they end with LF. A line that is not valid UTF-8 (typically a comment in
+//! Latin-1 or GBK) is decoded as Latin-1, which keeps every byte. The caller chooses where its format
+//! allows such lines: see [`Text`].
 
 pub mod atomic;
 pub mod environment;
 
-use std::collections::BTreeMap;
+use std::collections::HashSet;
 use std::fmt;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 use encoding_rs::UTF_8;
+use encoding_rs::mem::{decode_latin1, encode_latin1_lossy};
 
 /// The size limit of a configuration file, in bytes.
 pub const CONFIG_LIMIT: u64 = 16 << 20;
@@ -55,8 +57,8 @@ impl From<NotText> for io::Error {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Text {
     text: String,
-    /// The original bytes of the lines that could not be decoded, by line number (from 1).
-    undecodable: BTreeMap<usize, Vec<u8>>,
+    /// The numbers (from 1, ascending) of the lines that were decoded as Latin-1.
+    legacy: Vec<usize>,
 }
 
 impl Text {
@@ -66,23 +68,44 @@ impl Text {
     /// The content is binary or damaged.
     pub fn decode(bytes: &[u8]) -> Result<Self, NotText> {
         let (text, encoding, has_errors) = UTF_8.decode(bytes);
-        let mut text = text.into_owned();
-        if text.contains('\r') {
-            text = text.replace("\r\n", "\n").replace('\r', "\n");
-        }
-
-        if let Some((before, _)) = text.split_once('\0') {
-            return Err(NotText::Binary(before.split('\n').count()));
-        }
         if has_errors && encoding != UTF_8 {
             return Err(NotText::DamagedUtf16);
         }
 
-        let undecodable = if has_errors { undecodable_lines(bytes) } else { BTreeMap::new() };
-        Ok(Self { text, undecodable })
+        let mut text = text.into_owned();
+        if text.contains('\r') {
+            text = text.replace("\r\n", "\n").replace('\r', "\n");
+        }
+        if let Some((before, _)) = text.split_once('\0') {
+            return Err(NotText::Binary(before.split('\n').count()));
+        }
+
+        Ok(if has_errors { Self::keeping_bytes(bytes) } else { Self { text, legacy: Vec::new() } })
     }
 
-    /// The text, with U+FFFD for undecodable bytes.
+    /// A text whose undecodable lines keep every byte. Corosync, keepalived and ldirectord compare bytes, so a
+    /// replacement character would change a cluster's name, or the answer that a health check expects.
+    fn keeping_bytes(bytes: &[u8]) -> Self {
+        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        let raw_lines = bytes
+            .split(|byte| *byte == b'\n')
+            .map(|line| line.strip_suffix(b"\r").unwrap_or(line))
+            .flat_map(|line| line.split(|byte| *byte == b'\r'));
+
+        let mut lines = Vec::new();
+        let mut legacy = Vec::new();
+        for (number, line) in (1..).zip(raw_lines) {
+            if let Ok(line) = str::from_utf8(line) {
+                lines.push(line.into());
+            } else {
+                lines.push(decode_latin1(line));
+                legacy.push(number);
+            }
+        }
+        Self { text: lines.join("\n"), legacy }
+    }
+
+    /// The text, with lines in unknown encodings as Latin-1.
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -97,58 +120,43 @@ impl Text {
     /// # Errors
     /// A line is not UTF-8.
     pub fn strict(self) -> Result<String, NotText> {
-        self.undecodable.keys().next().map_or(Ok(self.text), |line| Err(NotText::NotUtf8(*line)))
+        self.legacy.first().map_or(Ok(self.text), |line| Err(NotText::NotUtf8(*line)))
     }
 
-    /// The text, for formats in which only `#` comments may have undecodable bytes.
+    /// The text, for formats with `#` comments whose values would be stored wrongly if their encoding
+    /// were guessed.
     ///
     /// # Errors
     /// A line is not UTF-8 outside of its comment.
     pub fn strict_outside_comments(self) -> Result<String, NotText> {
-        for (number, bytes) in &self.undecodable {
-            let line = String::from_utf8_lossy(bytes);
-            if before_comment(&line).contains(char::REPLACEMENT_CHARACTER) {
-                return Err(NotText::NotUtf8(*number));
-            }
+        let wrong = self.legacy_lines().find(|(_, line)| !before_comment(line).is_ascii());
+        match wrong {
+            Some((number, _)) => Err(NotText::NotUtf8(number)),
+            None => Ok(self.text),
         }
-        Ok(self.text)
     }
 
-    /// The original bytes of the line with this number (from 1), if it could not be decoded.
-    pub fn undecodable_line(&self, number: usize) -> Option<&[u8]> {
-        self.undecodable.get(&number).map(Vec::as_slice)
+    /// Whether the line with this number (from 1) was not UTF-8. Each of its characters is one byte of
+    /// the file.
+    pub fn is_legacy(&self, line: usize) -> bool {
+        self.legacy.binary_search(&line).is_ok()
     }
 
-    /// The bytes to write for an edited version of this text: UTF-8, except that unchanged undecodable lines keep
-    /// their original bytes.
+    /// The bytes to write for an edited version of this text: UTF-8, except that unchanged lines in
+    /// another encoding keep their original bytes.
     pub fn encode_edited(&self, edited: &str) -> Vec<u8> {
-        // Different lines can decode to the same text, and are then matched in order.
-        let mut originals: BTreeMap<_, Vec<&[u8]>> = BTreeMap::new();
-        for bytes in self.undecodable.values().rev() {
-            originals.entry(String::from_utf8_lossy(bytes)).or_default().push(bytes);
-        }
-
-        let lines = edited.split('\n').map(|line| {
-            let original = originals.get_mut(line).and_then(Vec::pop);
-            original.unwrap_or(line.as_bytes())
+        let legacy: HashSet<&str> = self.legacy_lines().map(|(_, line)| line).collect();
+        let lines = edited.split('\n').map(|line| match legacy.contains(line) {
+            true => encode_latin1_lossy(line),
+            false => line.as_bytes().into(),
         });
         lines.collect::<Vec<_>>().join(&b'\n')
     }
-}
 
-/// The lines that are not UTF-8, by their numbers.
-fn undecodable_lines(bytes: &[u8]) -> BTreeMap<usize, Vec<u8>> {
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    let lines = bytes
-        .split(|byte| *byte == b'\n')
-        .map(|line| line.strip_suffix(b"\r").unwrap_or(line))
-        .flat_map(|line| line.split(|byte| *byte == b'\r'));
-
-    (1..)
-        .zip(lines)
-        .filter(|(_, line)| str::from_utf8(line).is_err())
-        .map(|(number, line)| (number, line.to_vec()))
-        .collect()
+    fn legacy_lines(&self) -> impl Iterator<Item = (usize, &str)> {
+        let text = if self.legacy.is_empty() { "" } else { &self.text };
+        (1..).zip(text.split('\n')).filter(|(number, _)| self.is_legacy(*number))
+    }
 }
 
 /// The part of a line before a `#` that begins a word outside quotes.
@@ -223,6 +231,7 @@ mod tests {
             "a: é\n\nb\n".into(),
             "\u{feff}a: é\r\n\r\nb\r\n".into(),
             "a: é\r\rb\r".into(),
+            b"a: \xe9\n\r\nb\n".to_vec(),
             utf16(u16::to_le_bytes),
             utf16(u16::to_be_bytes),
         ] {
@@ -233,13 +242,10 @@ mod tests {
     }
 
     #[test]
-    fn an_undecodable_comment_does_not_change_other_lines() {
+    fn a_legacy_comment_does_not_change_other_lines() {
         let text = decode(b"# gr\xfc\xdf\nname=\xc3\xa9 \nx=1 # \xd6\xd0\n");
         assert_eq!(text.clone().strict(), Err(NotText::NotUtf8(1)));
-        assert_eq!(
-            text.strict_outside_comments().unwrap(),
-            "# gr\u{fffd}\u{fffd}\nname=é \nx=1 # \u{fffd}\u{fffd}\n"
-        );
+        assert_eq!(text.strict_outside_comments().unwrap(), "# grüß\nname=é \nx=1 # ÖÐ\n");
         for value in
             [&b"\nx=\xfc\n"[..], b"\nx=\"a #\xfc\"\n", b"\nx=a#\xfc\n", b"\r\xfc", b"\r\n\xfc"]
         {
@@ -249,12 +255,9 @@ mod tests {
 
     #[test]
     fn an_edit_keeps_the_bytes_of_unchanged_lines() {
-        let text = decode(b"# \xd6\xd0\r\n# \xce\xc4\r\ntoken: 1\r\n");
+        let text = decode(b"# \xd6\xd0\xce\xc4\r\ntoken: 1\r\n");
         let edited = text.as_str().replace("token: 1", "token: 2\nname: é");
-        assert_eq!(
-            text.encode_edited(&edited),
-            b"# \xd6\xd0\n# \xce\xc4\ntoken: 2\nname: \xc3\xa9\n"
-        );
+        assert_eq!(text.encode_edited(&edited), b"# \xd6\xd0\xce\xc4\ntoken: 2\nname: \xc3\xa9\n");
     }
 
     #[test]

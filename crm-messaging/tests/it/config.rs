@@ -224,6 +224,14 @@ fn settings_without_effect_are_named_together_with_their_lines() {
 }
 
 #[test]
+fn a_cluster_keeps_its_name_in_a_file_that_is_not_utf_8() {
+    let text = "totem {\ncluster_name: büro\n}\nnodelist {\nnode {\nring0_addr: 192.0.2.1\nnodeid: 1\nname: n1\n}\n}\n";
+    let latin1: Vec<u8> = text.chars().map(|c| c as u8).collect();
+
+    assert_eq!(ClusterConf::from_bytes("f", &latin1).unwrap().totem.first_name(), "büro");
+}
+
+#[test]
 fn a_file_reads_the_same_however_it_was_saved() {
     let wanted = ClusterConf::parse("f", USUAL).unwrap();
     let utf16 = format!("\u{feff}{USUAL}").encode_utf16().flat_map(u16::to_le_bytes).collect();

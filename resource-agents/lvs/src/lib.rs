@@ -9,7 +9,6 @@ pub mod config;
 pub mod director;
 pub mod keepalived;
 pub mod kernel;
-mod lines;
 pub mod probe;
 pub mod run;
 mod sys;

@@ -33,15 +33,15 @@ pub fn read(text: &Text, names: &Names) -> Result<(Config, Vec<Note>), Note> {
     let mut global = Options::default();
     let mut blocks: Vec<Block> = Vec::new();
     let mut notes = Vec::new();
-    for (number, line) in crate::lines::numbered(text) {
+    for (number, line) in (1..).zip(text.as_str().lines()) {
         let place = Place::Line(number);
-        let mut line = without_comment(&line).to_owned();
+        let mut line = without_comment(line).to_owned();
         if line.trim().is_empty() {
             continue;
         }
         // A tab counts as four blanks.
         let indented = line.replace('\t', "    ").starts_with("    ");
-        if text.undecodable_line(number).is_some() && !line.is_ascii() {
+        if text.is_legacy(number) && !line.is_ascii() {
             if line.trim_start().starts_with("receive") || line.trim_start().starts_with("real") {
                 line = with_original_bytes(&line);
             } else {

@@ -61,13 +61,12 @@ impl<'a> Expander<'a> {
     }
 
     fn file(&mut self, text: &Text, file: Option<Arc<Path>>, depth: usize) -> Result<(), Note> {
-        let mut lines = crate::lines::numbered(text);
+        let mut lines = (1..).zip(text.as_str().lines());
         while let Some((number, written)) = lines.next() {
             let origin = Origin { file: file.clone(), line: number };
-            let legacy_encoding = text.undecodable_line(number).is_some();
-            let source = Source { origin, legacy_encoding };
+            let source = Source { origin, legacy_encoding: text.is_legacy(number) };
             self.spend(written.len(), &source)?;
-            let mut line = without_comment(&written);
+            let mut line = without_comment(written);
             let unconditional = condition(&line).map_or(line.as_str(), |(_, rest)| rest);
             if definition(unconditional).is_some() {
                 while line.ends_with('\\') {
@@ -75,9 +74,7 @@ impl<'a> Expander<'a> {
                     let mut uncommented =
                         lines.by_ref().filter(|(_, next)| !next.trim().starts_with(['#', '!']));
                     line.push('\n');
-                    if let Some((_, next)) = uncommented.next() {
-                        line += &without_comment(&next);
-                    }
+                    line += &without_comment(uncommented.next().map_or("", |(_, next)| next));
                 }
             }
             self.line(line, &source, depth)?;

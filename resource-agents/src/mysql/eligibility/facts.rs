@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_scalar::gtid::{Position, Surplus};
 
 use crate::mysql::database::Replica;
-use crate::mysql::primary::Primary;
+use crate::mysql::primary::{Mode, Primary};
 use crate::mysql::sessions::Blockage;
 
 /// The error of MariaDB's applier when it receives a sequence number that this server has already used.
@@ -61,6 +61,12 @@ struct PrimaryTransactions<'a> {
 
 // The transactions on this server.
 impl Facts {
+    /// The mode that the last primary has recorded itself; none if it is only assumed.
+    pub fn recorded_mode(&self) -> Option<Mode> {
+        let primary = self.primary.as_ref()?;
+        primary.origin.is_some().then_some(primary.mode)
+    }
+
     /// The transactions that are committed here, or will be without the source's help.
     pub fn available(&self) -> Position {
         match &self.replica {

@@ -155,8 +155,10 @@ impl Replication<'_> {
             result => result?,
         };
         if demand == Demand::Default && self.stays_asynchronous(&semi_sync, position)? {
+            self.note_mode(Mode::Async)?;
             return Ok(SemiSyncState::Pending);
         }
+        self.was_asynchronous.remove()?;
 
         // The guard takes over the supervision when this process exits.
         warn_on_failure("cannot start the commit guard", Guard::new(self.context).stand_by());

@@ -76,6 +76,9 @@ impl Replication<'_> {
         is_password_accepted: bool,
     ) -> Result<Facts, Failure> {
         let facts = self.current_facts()?;
+        if let Some(mode) = facts.recorded_mode() {
+            self.note_mode(mode)?;
+        }
 
         let is_unattached = !awaits_first_role && self.replicates_unattached(&facts)?;
         if is_unattached && replicates_asynchronously(&facts) {

@@ -40,7 +40,7 @@ impl Replication<'_> {
         // Nothing is known about the source's mode, so no guarantee of semi-synchronous replication is assumed.
         let assumed = Primary::named(source, Mode::Async);
         if self.runs_as_primary(source) {
-            // The record is out of date: an older release promoted the source, or the configuration was rolled back.
+            // The record is out of date: another agent promoted the source, or the configuration was rolled back.
             record::write(self.context, &assumed)?;
             return Ok(Some(assumed));
         }

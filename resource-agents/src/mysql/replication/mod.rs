@@ -70,6 +70,9 @@ pub struct Replication<'a> {
     checkpoint: StateFile,
     /// The same for a primary that still replicates asynchronously, whose `checkpoint` is as old as its promotion.
     async_checkpoint: StateFile,
+    /// Exists while the primary replicates asynchronously although `semi_sync` has its default. The record of a demoted
+    /// primary does not show that.
+    was_asynchronous: StateFile,
     /// Holds the position that a replica had received when its backlog prevented a promotion, until that is applied.
     deferral: StateFile,
     /// Exists while the [event scheduler](super::scheduler) is off only because the server is not the primary.
@@ -125,6 +128,7 @@ impl<'a> Replication<'a> {
             process: server.process().and_then(identity::stamp),
             checkpoint: server.note("checkpoint"),
             async_checkpoint: server.note("async-checkpoint"),
+            was_asynchronous: server.note("asynchronous"),
             deferral: server.note("deferred"),
             scheduler_paused: server.note("scheduler"),
             without_role: server.note("restarted"),
@@ -243,6 +247,17 @@ impl<'a> Replication<'a> {
         let origin = Some(self.database.origin());
         let primary = Primary { node: self.node.clone(), mode, origin, position, covers };
         record::write(self.context, &primary)
+    }
+
+    /// Remembers the mode of a running primary for the next promotion.
+    fn note_mode(&self, mode: Mode) -> Result<(), Failure> {
+        match mode {
+            Mode::Async if Demand::of(self.context) == Demand::Default => {
+                self.was_asynchronous.write("")
+            }
+            Mode::Async | Mode::SemiSync | Mode::Alone => self.was_asynchronous.remove(),
+            Mode::Demoted | Mode::Chosen => Ok(()),
+        }
     }
 
     /// The server's semi-synchronous replication, unless it is off, or is only the default and is unavailable.

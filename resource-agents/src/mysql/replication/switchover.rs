@@ -30,7 +30,7 @@ use crate::mysql::guard::Guard;
 use crate::mysql::memory::Role;
 use crate::mysql::options::Options;
 use crate::mysql::primary::Mode;
-use crate::mysql::semi_sync::Wait;
+use crate::mysql::semi_sync::{Demand, Wait};
 use crate::mysql::server::Server;
 use crate::mysql::sessions::{end_open_writes, overriding_locks};
 use crate::mysql::{record, truncation, warn_on_failure};
@@ -181,7 +181,14 @@ impl Replication<'_> {
     /// Records this server as the primary. Semi-synchronous replication begins suspended, until a replica has caught
     /// up. The record shows that as [`Mode::Alone`], in which no replica may be promoted.
     fn record_promotion(&self, facts: &Facts) -> Result<(), Failure> {
-        if self.semi_sync()?.is_none() {
+        if let Some(mode) = facts.recorded_mode() {
+            self.note_mode(mode)?;
+        }
+
+        // A pair that has been asynchronous stays so until a replica acknowledges, which one of release 0.5 never does.
+        let stays_asynchronous =
+            Demand::of(self.context) == Demand::Default && self.was_asynchronous.read()?.is_some();
+        if stays_asynchronous || self.semi_sync()?.is_none() {
             return self.record_self(Mode::Async, BTreeSet::new());
         }
 

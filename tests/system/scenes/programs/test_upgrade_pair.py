@@ -53,3 +53,24 @@ def test_no_service_restarts_and_the_next_failover_keeps_every_row(hosts: Lab) -
     writer.wait_until_served()
 
     assert writer.lost() == []
+
+
+def test_a_mixed_pair_fails_over_in_both_directions(hosts: Lab) -> None:
+    cluster = LastRelease(hosts)
+    cluster.form()
+    database = Mariadb(cluster)
+    writer = database.start()
+
+    old = database.holder()
+    assert old
+    [new] = (host for host in hosts.hosts if host is not old)
+    old.wait_for("crm cluster health")
+    upgrade(new)
+
+    old.run(f"crm -w node standby {old.name}; crm -w node online {old.name}")
+    assert database.holder() is new
+    new.wait_for("crm cluster health")
+
+    new.crash(lasting=True)
+    old.wait_for("mariadb -Ne 'SELECT @@read_only' | grep -x 0")
+    writer.wait_until_served()

@@ -85,7 +85,9 @@ fn merge_section(
             continue;
         }
         if b != t {
-            if let (Some(b), Some(t), Some(o)) = (b, t, o)
+            // If both have created a set of properties, each has added to an empty one.
+            let empty_set = o.filter(|ours| is_property_set(ours)).map(without_children);
+            if let (Some(b), Some(t), Some(o)) = (b.or(empty_set.as_ref()), t, o)
                 && falls_apart([b, t, o])
             {
                 if let Some(inside) = theirs.find_child_mut(|c| c.id() == Some(&id)) {
@@ -122,11 +124,6 @@ fn put(theirs: &mut Element, ours: &Element, new: &Element) {
 /// Whether the parts of an object that both changed can be looked at one by one: its members, or the
 /// properties in a set. Their order means something but for properties.
 fn falls_apart(all: [&Element; 3]) -> bool {
-    let head = |e: &Element| {
-        let mut head = e.clone();
-        head.nodes_mut().clear();
-        head
-    };
     let ids = |e: &Element| e.children().map(|c| c.id().map(str::to_string)).collect::<Vec<_>>();
     // The first hold of a group adds a set of meta attributes, which changes no order.
     let members = |e: &Element| {
@@ -134,10 +131,21 @@ fn falls_apart(all: [&Element; 3]) -> bool {
         members.map(|child| child.id().map(str::to_string)).collect::<Vec<_>>()
     };
     let [first, rest @ ..] = all;
-    let is_set = first.name() == "cluster_property_set";
+    let is_set = is_property_set(first);
     (is_set || is_container(first))
         && all.iter().all(|e| ids(e).iter().all(Option::is_some))
-        && rest.iter().all(|e| head(e) == head(first) && (is_set || members(e) == members(first)))
+        && rest.iter().all(|e| without_children(e) == without_children(first))
+        && (is_set || rest.iter().all(|e| members(e) == members(first)))
+}
+
+fn is_property_set(element: &Element) -> bool {
+    element.name() == "cluster_property_set"
+}
+
+fn without_children(element: &Element) -> Element {
+    let mut head = element.clone();
+    head.nodes_mut().clear();
+    head
 }
 
 #[cfg(test)]
@@ -173,6 +181,12 @@ mod tests {
         let (x, y) = ("<nvpair id='x' value='1'/>", "<nvpair id='y' value='1'/>");
         let both = merge(&set(""), &set(x), &set(y));
         assert_eq!(both, Ok(set(&format!("{x}{y}"))));
+
+        // Both create the set, as a client and a new coordinator do after 'configure erase'.
+        let erased = parse("<configuration><crm_config/></configuration>").unwrap();
+        assert_eq!(merge(&erased, &set(x), &set(y)), both);
+        let other_x = "<nvpair id='x' value='2'/>";
+        assert_eq!(merge(&erased, &set(x), &set(other_x)), Err(vec!["x".into()]));
     }
 
     #[test]

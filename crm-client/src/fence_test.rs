@@ -30,7 +30,7 @@ pub struct Verdict {
 /// What a test is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// The verdicts are the result. A device that has failed to fence a node does not count for it.
+    /// The verdicts are the result. A device that is disproved for a node does not count for it.
     Report,
     /// The nodes are fenced next. Such a device counts, because only a fencing can prove its repair.
     Drill,
@@ -104,8 +104,8 @@ fn unused(answers: &Answers, nodes: &[String]) -> Vec<String> {
 /// None of them helps if only the node itself can ask it.
 fn judge(answers: &Answers, node: &str, purpose: Purpose) -> Verdict {
     let is_able = |survey: &Survey| {
-        let has_failed = survey.unswitched.iter().any(|host| host == node);
-        survey.hosts.iter().any(|host| host == node) && (!has_failed || purpose == Purpose::Drill)
+        let is_disproved = survey.disproved.iter().any(|host| host == node);
+        survey.hosts.iter().any(|host| host == node) && (!is_disproved || purpose == Purpose::Drill)
     };
     let others = || {
         let others = answers.iter().filter(|(from, _)| *from != node);
@@ -182,8 +182,8 @@ mod tests {
     }
 
     #[test]
-    fn a_device_that_has_failed_to_fence_counts_only_for_a_drill() {
-        let failed = Survey { unswitched: vec!["n2".into()], ..survey("a", &["n2", "n3"], "") };
+    fn a_disproved_device_counts_only_for_a_drill() {
+        let failed = Survey { disproved: vec!["n2".into()], ..survey("a", &["n2", "n3"], "") };
         let answers: Answers = [("n1".into(), heard(vec![failed], &[]))].into();
 
         assert_eq!(judge(&answers, "n2", Purpose::Report).ways, [""; 0]);

@@ -201,6 +201,9 @@ pub struct Hello {
     /// The nodes against which it is running a fence agent, or whose fencing it has yet to report.
     #[prost(uint32, repeated, tag = "165")]
     pub fence_targets: ::prost::alloc::vec::Vec<u32>,
+    /// Which fence devices are proved or disproved for which nodes, as JSON.
+    #[prost(string, tag = "166")]
+    pub fence_proofs: ::prost::alloc::string::String,
 }
 /// What a member's partition was doing for clients when a view began.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -838,15 +841,18 @@ pub struct FenceOrder {
     /// No other device has to succeed after this one.
     #[prost(bool, tag = "12")]
     pub last: bool,
-    /// What the whole job is to do: `reboot` where several devices do `off` and then `on`.
+    /// What the whole job is to do: `reboot` where several devices do `off`.
     #[prost(string, tag = "13")]
     pub purpose: ::prost::alloc::string::String,
-    /// The target is off already, whatever comes of this.
+    /// Only from release 0.5: this `on` ends a reboot by several devices, and the target is off already.
     #[prost(bool, tag = "14")]
     pub spare: bool,
     /// Who wanted the target fenced.
     #[prost(string, tag = "15")]
     pub client: ::prost::alloc::string::String,
+    /// As in FenceRequest.
+    #[prost(bool, tag = "16")]
+    pub is_test: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FenceOutcome {
@@ -873,9 +879,15 @@ pub struct FenceOutcome {
     /// After a slow failure: the device's retries and timeout allow another try.
     #[prost(bool, tag = "111")]
     pub may_repeat: bool,
-    /// With a success: the number of the ring in which the target last joined, if that boot began before the agent started.
+    /// With a success: the number of the ring in which the target last joined, if the agent has ended that boot.
     #[prost(uint64, optional, tag = "112")]
     pub covers_join: ::core::option::Option<u64>,
+    /// With a success: the device has cut the power, as opposed to the target's access to a network or to storage.
+    #[prost(bool, tag = "113")]
+    pub ends_boot: bool,
+    /// With a success: the target stays off until it is powered on.
+    #[prost(bool, tag = "114")]
+    pub stays_off: bool,
 }
 /// A node is off, or has been, for sure.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1015,6 +1027,8 @@ pub struct AskFence {
     pub automatic_devices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "92")]
     pub on_target_devices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "93")]
+    pub is_test: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Answer {

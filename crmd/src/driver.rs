@@ -23,7 +23,7 @@ mod disk;
 mod disk_probe;
 mod drbd;
 mod events;
-mod failed_fencings;
+mod fence_state;
 mod fencer;
 mod group;
 mod machine;
@@ -59,7 +59,7 @@ pub use configuration::Configuration;
 pub use disk::Disk;
 pub use disk_probe::DiskProbe;
 pub use events::{Beginning, EventLog};
-pub use failed_fencings::FailedFencingsFile;
+pub use fence_state::FenceStateFile;
 pub use fencer::Fencer;
 pub use group::Group;
 use group::GroupInput;
@@ -98,8 +98,8 @@ pub struct Parts {
     pub planner: Planner,
     /// Persistent storage.
     pub disk: Disk,
-    /// The file that records which fence devices have failed to fence.
-    pub failed_fencings: FailedFencingsFile,
+    /// The file that records which fence devices are proved, and which nodes have to be powered on.
+    pub fence_state: FenceStateFile,
     /// Tests whether the disk can be written to.
     pub disk_probe: DiskProbe,
     /// The runtime files from which the next daemon adopts running resources.
@@ -460,7 +460,7 @@ impl Driver {
             Effect::Fence(task) => parts.fencer.start(task),
             Effect::CancelFence(job) => parts.fencer.cancel(job),
             Effect::KillFence(job) => parts.fencer.kill(job),
-            Effect::EndFenceDelay(job) => parts.fencer.end_delay(job),
+            Effect::EndFenceDelay { job, is_off } => parts.fencer.end_delay(job, is_off),
             Effect::QueryPower(query) => parts.fencer.query(*query),
 
             // The scheduler.
@@ -482,7 +482,7 @@ impl Driver {
                 });
             }
             Effect::KeepSecret(secret) => parts.disk.store_secret(secret),
-            Effect::KeepFailedFencings(record) => parts.failed_fencings.store(record),
+            Effect::KeepFenceState(state) => parts.fence_state.store(state),
             // The runtime directory is normally in memory, so these need no thread.
             Effect::RecordRun(run) => parts.running.record(run),
             Effect::KeepRunning { resource, service } => {

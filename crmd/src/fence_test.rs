@@ -8,7 +8,7 @@ use crm_core::devices::{is_sbd, is_self_fencing};
 use crm_lrm::fencing::{Doubt, PowerStatus, Surveys};
 use crm_lrm::stonith::allows_status_query;
 use crm_lrm::{FenceDevice, Lrm, Survey};
-use crmd_core::controller::{Controller, called_off, not_switched};
+use crmd_core::controller::{Controller, called_off, not_reset};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// How long a device may take for everything that it is asked.
@@ -34,8 +34,8 @@ pub(crate) struct Cluster {
     online: Vec<String>,
     /// The devices that have called a node off while it ran, each with that node.
     refused: Vec<(String, String)>,
-    /// The devices that have failed to fence a node although they answered, each with that node.
-    unswitched: Vec<(String, String)>,
+    /// The devices that have confirmed a fencing which a node has survived, each with that node.
+    disproved: Vec<(String, String)>,
 }
 
 impl Cluster {
@@ -49,14 +49,14 @@ impl Cluster {
             local: controller.local_name(),
             online: online.map(|member| member.name).collect(),
             refused: controller.refused_devices(),
-            unswitched: controller.unswitched_devices(),
+            disproved: controller.disproved_devices(),
         }
     }
 }
 
 /// Asks all devices at a time. Nothing is switched.
 pub(crate) async fn ask(lrm: &Lrm, cluster: Cluster) -> Surveys {
-    let Cluster { devices, levels, watchdog, ignoring_sbd, local, online, refused, unswitched } =
+    let Cluster { devices, levels, watchdog, ignoring_sbd, local, online, refused, disproved } =
         cluster;
     let deadline = Instant::now() + LIMIT;
     let nodes: Arc<Vec<String>> = Arc::new(levels.keys().cloned().collect());
@@ -97,10 +97,10 @@ pub(crate) async fn ask(lrm: &Lrm, cluster: Cluster) -> Surveys {
             ignoring.map(|node| Doubt { node, reason: "it does not watch its SBD slot".into() }),
         );
     }
-    for (device, node) in unswitched {
+    for (device, node) in disproved {
         if let Some(survey) = devices.iter_mut().find(|survey| survey.device == device) {
-            survey.unswitched.push(node.clone());
-            survey.doubts.push(Doubt { reason: not_switched(&node), node });
+            survey.disproved.push(node.clone());
+            survey.doubts.push(Doubt { reason: not_reset(&node), node });
         }
     }
     Surveys { devices, levels, watchdog }

@@ -27,8 +27,7 @@ use self::environment::Environment;
 use crate::account::Traces;
 use crate::driver::{
     self, AgentOutput, Background, Beginning, Clients, Configuration, Disk, DiskProbe, End,
-    EventLog, FailedFencingsFile, Fencer, Group, NodeQueries, Observer, Parts, Planner,
-    Supervision,
+    EventLog, FenceStateFile, Fencer, Group, NodeQueries, Observer, Parts, Planner, Supervision,
 };
 use crate::engine::corosync_api;
 use crate::history_fetch::HistoryFetch;
@@ -375,7 +374,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
         };
         let controller = controller
             .with_secrets(secrets)
-            .with_failed_fencings(FailedFencingsFile::load(&places.state))
+            .with_fence_state(FenceStateFile::load(&places.state))
             .with_running(running.all())
             .with_saved(|name| running.saved(name))
             .with_unprotected(unprotected)
@@ -481,7 +480,7 @@ async fn serve(
         fencer: Fencer::new(lrm.clone(), background.clone()),
         planner: Planner::new(background.clone()),
         disk,
-        failed_fencings: FailedFencingsFile::start(&places.state),
+        fence_state: FenceStateFile::start(&places.state),
         disk_probe,
         running,
         scores: ScoreFile::new(&places.run, node),

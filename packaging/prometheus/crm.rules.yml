@@ -56,7 +56,7 @@ groups:
           description: "Data may diverge. Run 'crm cluster health'."
 
       - alert: CrmRecoveryBlocked
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"no-quorum|fencing-failed|fencing-unconfirmed|resources-not-managed"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"no-quorum|fencing-failed|fencing-unconfirmed|fence-device-failed|resources-not-managed"})
         for: 1m
         annotations:
           summary: "{{ $labels.job }} cannot recover resources ({{ $labels.code }})"
@@ -85,7 +85,7 @@ groups:
           description: "Run 'crm cluster health' for the next step."
 
       - alert: CrmProtectionDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"protection-lost|node-not-ready|agent-missing|alert-failed|condition-warning|probe-failed|no-fence-device|fence-device-failed|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"protection-lost|node-not-ready|agent-missing|alert-failed|condition-warning|probe-failed|no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
         for: 5m
         annotations:
           summary: "{{ $labels.job }} may not survive the next failure ({{ $labels.code }})"

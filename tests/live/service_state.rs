@@ -121,6 +121,10 @@ fn tested_failover(s: &Stage) -> Result<(), Failed> {
     expect(s, "")?;
 
     s.sh("n1", "crm -w node standby n1 && crm node online n1 && crm -w resource move app n1")?;
+    until(s, "n2", "crm status | grep -x 'Services up, fencing untested: app'")?;
+    s.sh("n2", "crm status | grep ': crm cluster fence-test --for-real n1$'")?;
+
+    s.sh("n2", "crm -F cluster fence-test --for-real n1")?;
     until(
         s,
         "n2",

@@ -173,7 +173,7 @@ fn shortening(incident: &Incident, outage: &Outage, facts: &[&Fact<'_>]) -> Opti
                 order.node
             )),
             Some(order) => Some(format!(
-                "Fencing through {} took {time}. A faster device, or stonith-action=off, shortens that.",
+                "Fencing through {} took {time}. A faster device shortens that.",
                 order.resource
             )),
             None => Some(format!(

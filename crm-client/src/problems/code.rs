@@ -85,6 +85,8 @@ codes! {
         "The node must be fenced, and fencing has failed or is not possible.";
     FencingUnconfirmed "fencing-unconfirmed" Critical Node
         "Recovery waits until an administrator confirms that the node is powered off.";
+    FenceDeviceFailed "fence-device-failed" Critical Resource
+        "A fence device has confirmed a fencing that did not reset the node, and is no longer used for that node.";
     PrimaryConflict "primary-conflict" Critical Resource
         "The clone was promoted on both sides of a partition, so the other side's copy is not promoted.";
     NodeRefused "node-refused" Critical Node
@@ -137,8 +139,6 @@ codes! {
         "A probe has found that the resource cannot run on a node that its constraints allow.";
     ResourceDuplicated "resource-duplicated" Warning Resource
         "Another resource manages the same address, mount point, DRBD resource, volume or server.";
-    FenceDeviceFailed "fence-device-failed" Warning Resource
-        "A fence device has failed to fence a node, which now depends on another device.";
     FenceDeviceStopped "fence-device-stopped" Warning Resource
         "A fence device is not running, so nothing monitors it.";
     AgentMissing "agent-missing" Warning Resource

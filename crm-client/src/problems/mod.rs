@@ -84,7 +84,6 @@ pub(crate) use fencing::newly_unfenceable;
 pub use order::cause_first;
 pub use remote::Attachment;
 pub use reported::runs_only_corosync;
-pub use settings::NOT_RESET;
 pub use survey::{Survey, renew_readiness};
 
 /// The subject to pass to [`Problem::new`] for a problem of the whole cluster, which has none.

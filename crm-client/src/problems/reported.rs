@@ -140,8 +140,14 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         }
         T::NotYetFenced { node }
         | T::Leased { node }
-        | T::BeingFenced { node, .. }
-        | T::SwitchedOn { node } => (Code::NodeUnclean, node, WATCH.into()),
+        | T::BeingFenced { node, .. } => (Code::NodeUnclean, node, WATCH.into()),
+        T::DeviceDisproved { device, node } => {
+            let help = format!(
+                "correct the outlet or machine name that {device} has for {node}; then put {node} in standby, and run \
+                 'crm cluster fence-test --for-real {node}' on another node"
+            );
+            (Code::FenceDeviceFailed, device, help)
+        }
         T::OwnWatchdog { .. } | T::NoWatchdog { .. } | T::IdleWatchdogs => {
             (Code::Watchdog, "", "'crm sbd status' shows the watchdog settings".into())
         }

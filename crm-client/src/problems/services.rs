@@ -107,8 +107,8 @@ impl Assessment {
             Ok(protection) => {
                 self.add_risks(protection);
                 self.report_unfenceable_nodes(protection);
-                self.report_failed_devices(daemon, protection);
                 self.judge_services_without_risk();
+                proof::judge_fencing_tests(&mut self.services, daemon);
             }
             Err(reason) => self.report_missing_prediction(reason),
         }
@@ -220,40 +220,11 @@ impl Assessment {
                 problem.code == Code::NodeNotFenceable && problem.is_about(Scope::Node, node)
             });
             if !is_reported {
-                let help = format!(
-                    "repair the device, then run 'crm cluster fence-test'; one whose monitor has failed also needs \
-                     'crm resource cleanup DEVICE'. If it has failed to fence, {}",
-                    real_test(node)
-                );
+                let help = "repair the device, then run 'crm cluster fence-test'";
                 self.problems.push(Problem::new(Code::NodeNotFenceable, node, reason, help));
             }
         }
     }
-
-    /// Adds a problem for each device that has failed to fence a node which another device can fence.
-    fn report_failed_devices(&mut self, daemon: &Daemon, protection: &Protection) {
-        let defects = daemon.observed.reports.values().flat_map(|report| &report.fence_defects);
-        let failures: BTreeMap<(&String, &String), &String> = defects
-            .filter(|defect| defect.is_unswitched)
-            .filter_map(|defect| Some(((&defect.device, defect.target.as_ref()?), &defect.reason)))
-            .collect();
-
-        for ((device, node), reason) in failures {
-            if protection.unfenceable.iter().all(|(unfenceable, _)| unfenceable != node) {
-                let text =
-                    format!("{node} depends on another fence device than {device}: {reason}");
-                let help = format!("repair {device}, {}", real_test(node));
-                self.problems.push(Problem::new(Code::FenceDeviceFailed, device, text, help));
-            }
-        }
-    }
-}
-
-/// How to show that a device fences a node, without an outage.
-fn real_test(node: &str) -> String {
-    format!(
-        "put {node} in standby, and run 'crm cluster fence-test --for-real {node}' on another node"
-    )
 }
 
 fn protection_unknown(services: &str, reason: &str, help: &str) -> Problem {

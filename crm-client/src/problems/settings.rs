@@ -180,20 +180,14 @@ fn lossy_instance(cib: &Element, trouble: Trouble) -> Option<LossyInstance> {
     Some(LossyInstance { obstacle, is_chosen: severity == Severity::Notice })
 }
 
-/// The transient attribute of a node that a real fencing test has failed to reset. Its next boot ends it.
-pub const NOT_RESET: &str = "fence-test-failed";
+/// A device that is disproved for a node has failed its test from every node.
+fn disproved_device(cib: &Element, trouble: &Trouble) -> Vec<FailedTest> {
+    let Trouble::DeviceDisproved { device, node } = trouble else { return Vec::new() };
 
-/// Such a test does not show which device is wrong, so none counts for that node.
-fn failed_resets(cib: &Element) -> Vec<FailedTest> {
-    let targets = status::node_states(cib).filter(|state| state.attribute(NOT_RESET).is_some());
-
-    let failures = targets.filter_map(NodeState::name).flat_map(|target| {
-        let reason = format!(
-            "a real test has not reset {target}, and 'crm cluster fence-test --for-real {target}' has not passed since"
-        );
-        no_device_fences(cib, target, &reason)
-    });
-    failures.collect()
+    let reason = format!("it did not reset {node}, although it confirmed that");
+    let mut failures = no_device_fences(cib, node, &reason);
+    failures.retain(|failure| failure.device == *device);
+    failures
 }
 
 /// A failed test of every device, from every node, against one target.
@@ -237,6 +231,8 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
         };
         report.fence_defects.iter().cloned().map(test)
     });
+    let troubles = daemon.into_iter().flat_map(Daemon::troubles);
+    let disproved = troubles.flat_map(|trouble| disproved_device(cib, &trouble));
     // The file of this machine says nothing about another cluster that the socket leads to.
     let is_own = |conf: &ClusterConf| {
         members().all(|member| conf.nodes.iter().any(|it| it.name == member.name))
@@ -267,7 +263,7 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
             .flat_map(Daemon::troubles)
             .filter_map(|trouble| lossy_instance(cib, trouble))
             .collect(),
-        failed_tests: failed_tests.chain(failed_resets(cib)).collect(),
+        failed_tests: failed_tests.chain(disproved).collect(),
         is_outdated: state.is_some_and(|state| state.quorate && has_started_alone(state)),
         fence_time: None,
         reported_timeout: state

@@ -20,7 +20,9 @@ use super::runs::{Runs, definition, runs_on};
 pub struct Evidence {
     /// Whether it has run, as it is defined now, on every node that would take it over. None unless it is protected.
     pub failover_tested: Option<bool>,
-    /// The command that tests an untested failover. It interrupts the service.
+    /// The nodes on which it runs, and which no fence device has ever reset. Empty unless it is protected.
+    pub untested_fencing: Vec<String>,
+    /// The command that tests an untested failover, or else untested fencing. It interrupts the service.
     pub test_command: Option<String>,
     /// Why it is not known whether it is protected.
     pub doubt: Option<String>,

@@ -138,6 +138,7 @@ impl Service {
 
         match self.protected {
             Some(true) if self.evidence.failover_tested == Some(false) => "up, failover untested",
+            Some(true) if !self.evidence.untested_fencing.is_empty() => "up, fencing untested",
             Some(true) => "up, protected",
             Some(false) => "up, not protected",
             None if self.evidence.doubt.is_some() => "up, protection unknown",

@@ -9,6 +9,7 @@ mod power;
 mod question;
 mod silent;
 mod survey;
+mod switching;
 mod turns;
 
 use std::sync::Arc;
@@ -37,6 +38,7 @@ use question::Answer;
 pub(crate) use question::{Purpose, Question};
 pub(crate) use silent::Silent;
 pub use survey::{Doubt, Survey, Surveys};
+pub use switching::Switching;
 pub(crate) use turns::Sessions;
 
 /// Parameters by which agents are told where a program of another project is, and our command that

@@ -22,9 +22,9 @@ pub struct Survey {
     pub hosts: Vec<String>,
     /// What it could not say of a node. If that is among the hosts, only its outlet was not checked.
     pub doubts: Vec<Doubt>,
-    /// The nodes that it has failed to fence from here, and has not fenced since. They may be among the hosts.
+    /// The nodes for which it is disproved, so that only a real test uses it. They may be among the hosts.
     #[serde(default)]
-    pub unswitched: Vec<String>,
+    pub disproved: Vec<String>,
     /// Its parameters do not name its nodes, so that it is asked for them whenever one has to be fenced.
     pub is_asked: bool,
 }

@@ -1,6 +1,6 @@
 //! The overview as text: aligned columns when piped, tables with colours on a terminal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use comfy_table::{
     Attribute, Cell, Color, ColumnConstraint, ContentArrangement, LineStyle, Table, Width, presets,
@@ -177,7 +177,9 @@ fn services(overview: &Overview, out: &mut String) {
         ));
 
         let commands = all.iter().filter_map(|service| service.evidence.test_command.as_ref());
-        for (number, command) in commands.enumerate() {
+        // Services on the same node share the test of its fencing.
+        let mut shown = BTreeSet::new();
+        for (number, command) in commands.filter(|command| shown.insert(*command)).enumerate() {
             if number == ALIKE {
                 out.push_str("  'crm why SERVICE' has the commands for the others\n");
                 break;

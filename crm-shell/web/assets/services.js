@@ -16,6 +16,7 @@ const TONES = {
   "partly disabled": "off",
   "up, protection unknown": "off",
   "up, failover untested": "info",
+  "up, fencing untested": "info",
   "up, protected": "ok",
   stopped: "off",
 };
@@ -27,7 +28,8 @@ function stateOf(service) {
   if (service.partial) return "partly disabled";
   if (service.protected === null) return "up, protection unknown";
   if (!service.protected) return "up, not protected";
-  return service.evidence.failover_tested === false ? "up, failover untested" : "up, protected";
+  if (service.evidence.failover_tested === false) return "up, failover untested";
+  return service.evidence.untested_fencing.length > 0 ? "up, fencing untested" : "up, protected";
 }
 
 /** Why a service is not simply up and protected. @param {ServiceState} service @returns {Child} */
@@ -37,6 +39,7 @@ function explanation(service) {
     case "up, protected":
       return evidence.takeover_nodes.length > 0 && `${evidence.takeover_nodes.join(", ")} can take over`;
     case "up, failover untested":
+    case "up, fencing untested":
       return evidence.test_command && ["Test it with ", h("code", {}, evidence.test_command)];
     case "up, protection unknown":
       return evidence.doubt;

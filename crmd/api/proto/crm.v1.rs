@@ -322,6 +322,9 @@ pub struct FenceRequest {
     /// With "on": the devices whose agents mark that action as `on_target`. Only the target runs them.
     #[prost(string, repeated, tag = "92")]
     pub on_target_devices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A real test, which also uses the devices that are disproved for the node.
+    #[prost(bool, tag = "93")]
+    pub is_test: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FenceReply {
@@ -438,6 +441,9 @@ pub struct StateReply {
     /// Always true. Otherwise a client of release 0.5 does not rely on `renames` in a commit.
     #[prost(bool, tag = "84")]
     pub stated_renames: bool,
+    /// The nodes that have fence devices, none of which has ever reset them.
+    #[prost(string, repeated, tag = "185")]
+    pub untested_fencing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A problem that a daemon reports. src/trouble.rs lists the kinds and their fields.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -161,9 +161,6 @@ pub struct FenceDefect {
     pub target: Option<String>,
     /// Why.
     pub reason: String,
-    /// It has failed a real fencing of the target, and only another one can show that it works.
-    #[serde(default)]
-    pub is_unswitched: bool,
 }
 
 /// What a daemon starts its observer for.

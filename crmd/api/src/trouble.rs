@@ -213,8 +213,9 @@ troubles! {
     BeingFenced { node: String, action: String } = "{node} is being fenced ({action})";
     /// A fence device has failed after a long wait, and the same or another one is running.
     FencingContinues { node: String, error: String } = "{node} is still being fenced, after this failure: {error}";
-    /// A fence device is powering a fenced node on.
-    SwitchedOn { node: String } = "{node} has been fenced and is being powered on again";
+    /// A node has been heard with a boot that a fence device had confirmed as ended.
+    DeviceDisproved { device: String, node: String } =
+        "{device} has confirmed a fencing of {node} that did not reset that node, and is no longer used for it";
     /// The node that has detected the problem could not reset itself.
     OwnWatchdog { error: String } = "the watchdog of this node: {error}";
     /// Another node could not reset itself.

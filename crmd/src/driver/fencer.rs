@@ -2,6 +2,7 @@
 //!
 //! A *job* is one fencing of a node. A *task* is the part of a job that uses one fence device.
 
+use crm_lrm::fencing::Switching;
 use crm_lrm::operation::{AgentName, ExecutionStatus};
 use crm_lrm::process::Abort;
 use crm_lrm::{FenceAction, FenceDevice, FenceResult, Lrm};
@@ -15,8 +16,8 @@ struct TaskHandle {
     job: u64,
     /// Closed once the task has finished.
     cancel: watch::Sender<Abort>,
-    /// `None` once it has been used.
-    end_delay: Option<oneshot::Sender<()>>,
+    /// Sends the new value of [`FenceTask::is_off`]. `None` once it has been used.
+    end_delay: Option<oneshot::Sender<bool>>,
 }
 
 /// Runs fencing tasks and power status queries in the background.
@@ -48,7 +49,7 @@ impl Fencer {
             let verdict = match watchdog_wait(&task) {
                 Some(wait) => {
                     tokio::time::sleep(wait).await;
-                    FenceVerdict::Done
+                    FenceVerdict::Done(Switching::Unknown)
                 }
                 None => run_device(&lrm, task, canceled, delay_ended).await,
             };
@@ -83,11 +84,11 @@ impl Fencer {
     }
 
     /// Runs the device of a job without the rest of its delay.
-    pub(super) fn end_delay(&mut self, job: u64) {
+    pub(super) fn end_delay(&mut self, job: u64, is_off: bool) {
         let handles = self.tasks.iter_mut().filter(|handle| handle.job == job);
         for end_delay in handles.filter_map(|handle| handle.end_delay.take()) {
             // Sending fails if the delay has already expired.
-            let _ = end_delay.send(());
+            let _ = end_delay.send(is_off);
         }
     }
 }
@@ -97,9 +98,9 @@ async fn run_device(
     lrm: &Lrm,
     task: FenceTask,
     mut canceled: watch::Receiver<Abort>,
-    delay_ended: oneshot::Receiver<()>,
+    delay_ended: oneshot::Receiver<bool>,
 ) -> FenceVerdict {
-    let device = FenceDevice {
+    let mut device = FenceDevice {
         id: task.device,
         agent: AgentName { class: "stonith".into(), provider: None, kind: task.kind },
         params: task.params,
@@ -135,20 +136,33 @@ async fn run_device(
 
     // The delay comes after the checks. It gives the other partition a head start, which would be undone if a device
     // that declines also delayed the next one.
-    tokio::select! {
+    let is_off = tokio::select! {
         Ok(_) = canceled.wait_for(|abort| *abort != Abort::No) => return FenceVerdict::Canceled,
-        Ok(()) = delay_ended => {}
-        () = tokio::time::sleep(task.delay) => {}
+        Ok(is_off) = delay_ended => is_off,
+        () = tokio::time::sleep(task.delay) => task.is_off,
+    };
+
+    // A node that fences itself cannot power itself on afterwards.
+    let switching = match task.cuts_power && !task.own {
+        true => lrm.switching(&device).await,
+        false => Switching::Unknown,
+    };
+    if switching == Switching::OffAndOn {
+        if is_off {
+            return FenceVerdict::Done(switching);
+        }
+        // This keeps the timeout and the retries that are configured for a reboot.
+        device.params.insert("pcmk_reboot_action".into(), "off".into());
     }
 
     let result = lrm.fence_unless(&device, action, &task.target, task.timeout, canceled).await;
-    verdict(result)
+    verdict(result, switching)
 }
 
 /// Translates the result of a fence agent for the controller.
-fn verdict(result: FenceResult) -> FenceVerdict {
+fn verdict(result: FenceResult, switching: Switching) -> FenceVerdict {
     if result.confirmed() {
-        return FenceVerdict::Done;
+        return FenceVerdict::Done(switching);
     }
 
     let may_repeat = result.is_retry_deferred;

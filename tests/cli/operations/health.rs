@@ -2,9 +2,7 @@
 
 use crm_api::proto::{LinkState, PeerState, RingState};
 use crm_api::trouble::Trouble;
-use crm_client::problems::NOT_RESET;
 use crm_client::problems::{Code, Severity};
-use crm_core::model::status::StatusMut;
 use crm_tools::compat::console::Collected;
 
 use super::cluster::Found::{MonitorFailed, NotProbed, Promoted, StartFailed, Started, Stopped};
@@ -207,15 +205,6 @@ fn a_node_that_no_device_lists_is_named() {
         ["node-not-fenceable n1", "service-unprotected web"]
     );
     assert_eq!(with("fence_x", "ip", "192.0.2.1"), [""; 0], "the device has to be asked");
-}
-
-#[test]
-fn a_node_that_a_real_test_has_not_reset_cannot_be_fenced() {
-    let mut cluster = Layout::web().cluster();
-    StatusMut::new(&mut cluster.cib).set_transient("n1", NOT_RESET, Some("true"));
-
-    let found = codes(&cluster);
-    assert!(found.contains(&"node-not-fenceable n1".to_string()), "{found:?}");
 }
 
 #[test]

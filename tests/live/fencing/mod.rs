@@ -5,7 +5,7 @@
 //! package `drbd-utils`, or of a directory into which it was unpacked, which `CRM_DRBD_UTILS` names.
 
 mod answers;
-mod refusing;
+mod outlet;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -29,8 +29,10 @@ const SCENES: &[Scene] = &[
     scene("an_operator_confirms_what_no_device_does", operator),
 ];
 
-const OF_DEVICES: &[Scene] =
-    &[scene("a_device_that_does_not_switch_is_reported_until_it_has_fenced", refusing::scene)];
+const OF_DEVICES: &[Scene] = &[
+    scene("a_device_that_does_not_reset_its_node_is_disproved", outlet::is_disproved),
+    scene("a_survivor_powers_its_peer_on_after_its_own_reboot", outlet::powers_on_after_a_reboot),
+];
 
 const WITH_HANDLERS: &[Scene] = &[
     scene("drbd_has_its_peer_fenced", stonith),

@@ -556,7 +556,10 @@ fn replication_filter(pair: &Pair) -> Done {
     pair.until_healthy("node2", true)?;
 
     set_filter("")?;
-    pair.until("node1", "crm status | grep -E 'up, (protected|failover untested):.*db-clone'")
+    pair.until(
+        "node1",
+        "crm status | grep -E 'up, (protected|failover untested|fencing untested):.*db-clone'",
+    )
 }
 
 fn standby_with_broken_replica(pair: &Pair) -> Done {

@@ -42,7 +42,14 @@ fn answer(service: &Service) -> Vec<String> {
         vec![format!("{state}: it would not survive {}", risk.text), help]
     } else if let Some(command) = &evidence.test_command {
         let help = format!("  to test that, with a short interruption: '{command}'");
-        vec![format!("{state}: {takeovers} would take it over, but no run there proves that"), help]
+        let doubt = match evidence.failover_tested {
+            Some(false) => format!("{takeovers} would take it over, but no run there proves that"),
+            _ => {
+                let nodes = node_list(evidence.untested_fencing.iter().map(String::as_str), ", ");
+                format!("its failover needs the fencing of {nodes}, which no device has ever reset")
+            }
+        };
+        vec![format!("{state}: {doubt}"), help]
     } else if service.protected != Some(true) {
         vec![state]
     } else if takeovers.is_empty() {

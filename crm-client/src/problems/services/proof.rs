@@ -11,7 +11,7 @@ use crm_assess::Protection;
 use crm_core::scheduler::Plan;
 use crm_core::scheduler::model::{Cluster, RscIx};
 
-use crate::problems::Assessment;
+use crate::problems::{Assessment, Daemon};
 use crate::service::readiness::Readiness;
 use crate::service::{Evidence, NodeRun, Observed, Service};
 
@@ -91,4 +91,30 @@ pub(super) fn judge_failover_test(service: &mut Service, plan: &Plan) {
     evidence.failover_tested = Some(untested.is_none());
     evidence.test_command =
         untested.map(|node| format!("crm resource move {name} {node} --wait{ending}"));
+}
+
+/// Notes for each protected service whether a fence device has ever reset the nodes on which it runs.
+pub(super) fn judge_fencing_tests(services: &mut [Service], daemon: &Daemon) {
+    let Some(state) = daemon.state() else { return };
+
+    for service in services.iter_mut().filter(|service| service.protected == Some(true)) {
+        let evidence = &mut service.evidence;
+        let hosts = evidence.runs.iter().filter(|run| run.running).map(|run| &run.node);
+        evidence.untested_fencing =
+            hosts.filter(|node| state.untested_fencing.contains(node)).cloned().collect();
+
+        if evidence.test_command.is_none()
+            && let Some(node) = evidence.untested_fencing.first()
+        {
+            // A node cannot test its own reset.
+            let other = state.members.iter().find(|member| member.online && member.name != *node);
+            let test = format!("crm cluster fence-test --for-real {node}");
+            evidence.test_command = match other {
+                Some(other) if state.local_node == *node => {
+                    Some(format!("{test}  # on {}", other.name))
+                }
+                _ => Some(test),
+            };
+        }
+    }
 }

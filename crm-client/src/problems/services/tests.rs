@@ -291,14 +291,8 @@ fn a_node_without_the_witness_is_named() {
 
 #[test]
 fn a_failed_fence_test_concerns_the_other_node() {
-    let defect = || {
-        vec![FenceDefect {
-            device: "power".into(),
-            target: None,
-            reason: "no login".into(),
-            is_unswitched: false,
-        }]
-    };
+    let defect =
+        || vec![FenceDefect { device: "power".into(), target: None, reason: "no login".into() }];
     Pair::new()
         .report("n2", |it| it.fence_defects = defect())
         .expect(EXPOSED, "protection-lost node-not-fenceable");
@@ -446,12 +440,12 @@ fn a_demoted_clone_is_not_up() {
 }
 
 #[test]
-fn a_device_that_has_failed_to_fence_is_reported_although_another_one_works() {
-    let mut pair = Pair::new().report("n2", |report| {
-        let (device, reason) = ("power".into(), "it has failed".into());
-        report.fence_defects =
-            vec![FenceDefect { device, target: Some("n1".into()), reason, is_unswitched: true }];
-    });
+fn a_disproved_device_is_critical_even_if_another_one_works() {
+    let mut pair = Pair::new();
+    let disproved = Trouble::DeviceDisproved { device: "power".into(), node: "n1".into() };
+    pair.daemon.reply.as_mut().unwrap().add_trouble(&disproved);
+    pair.expect(EXPOSED, "fence-device-failed protection-lost node-not-fenceable");
+
     let fallback = parse("<primitive id='pdu' class='stonith' type='fence_x'/>").unwrap();
     pair.cib.at_mut(&["configuration", "resources"]).unwrap().push(fallback);
 

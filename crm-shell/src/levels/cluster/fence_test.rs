@@ -2,11 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use crm_api::proto::AttributeUpdate;
+use crm_api::proto::FenceRequest;
 use crm_client::failure::{Failure, Outcome};
 use crm_client::fence_test::{FenceTest, Purpose, Verdict};
 use crm_client::fencing;
-use crm_client::problems::NOT_RESET;
 use crm_core::model::status;
 use crm_language::message::Message;
 
@@ -91,7 +90,9 @@ pub(crate) fn for_real(session: &mut Session, nodes: &[String], own: &str) -> Ou
 
         let old_boot = boot_of_member(session, node)?;
         let line = Progress::begin(&session.printer, format!("{node} is being fenced"));
-        session.access.fence(&fencing::request(node, "reboot"))?;
+        session
+            .access
+            .fence(&FenceRequest { is_test: true, ..fencing::request(node, "reboot") })?;
 
         line.say(format!("the device has confirmed; waiting until {node} is back"));
         await_new_boot(session, node, old_boot.as_deref())?;
@@ -132,14 +133,6 @@ fn await_new_boot(session: &mut Session, node: &str, old_boot: Option<&str>) -> 
             None => unchanged_since = None,
             Some(boot) if boot.is_empty() || old_boot != Some(&boot) => return Ok(()),
             Some(_) if unchanged_since.get_or_insert_with(Instant::now).elapsed() > UNCHANGED => {
-                session.access.update_attribute(&AttributeUpdate {
-                    node: node.into(),
-                    name: NOT_RESET.into(),
-                    value: Some("true".into()),
-                    transient: true,
-                    ..AttributeUpdate::default()
-                })?;
-
                 return Err(Failure::from(format!(
                     "{node} was not reset, although the fence device has confirmed that: it has the same boot ID as before. \
                      The device may have reset another machine; correct the outlet or machine name that it has for {node}"

@@ -144,6 +144,15 @@ fn untested_failovers(services: &[Service]) -> Option<String> {
     Some(note)
 }
 
+/// The same for the nodes that no fence device has ever reset.
+fn untested_fencing(nodes: &[String]) -> Option<String> {
+    let first = nodes.first()?;
+    let names = node_list(nodes.iter().map(String::as_str), ", ");
+    Some(format!(
+        "fencing untested: {names}; 'crm cluster fence-test --for-real {first}' on another node resets {first}"
+    ))
+}
+
 /// Lists every problem, and fails if one has at least the severity `lowest`.
 fn report(session: &mut Session, lowest: Severity) -> Outcome {
     let examination = examine(session)?;
@@ -172,11 +181,14 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
     if let Some(note) = untested_failovers(&assessment.services) {
         session.note(note);
     }
+    let state = daemon.as_ref().and_then(problems::Daemon::state);
+    if let Some(note) = state.and_then(|state| untested_fencing(&state.untested_fencing)) {
+        session.note(note);
+    }
     for line in &advice {
         session.printer.say(&line.message());
     }
     notes.into_iter().chain(failover).for_each(|text| session.note(text));
-    let state = daemon.as_ref().and_then(problems::Daemon::state);
     if let Some(advice) = state.and_then(problems::realtime_advice) {
         session.note(advice);
     }

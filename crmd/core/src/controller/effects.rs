@@ -10,6 +10,7 @@ use crm_core::cib::{Element, Version};
 use crm_core::model::status::holds::Lease;
 use crm_core::model::status::{self, NodeState, ticket_changes};
 use crm_core::transition::Graph;
+use crm_lrm::fencing::Switching;
 use crm_lrm::operation::{Implementation, Operation, OperationResult};
 use crm_lrm::secrets::Secret;
 use crm_lrm::{FenceDevice, PowerStatus};
@@ -20,7 +21,7 @@ use crm_remote::link;
 
 use super::cib::calls;
 use super::cib::replica::LogEntry;
-use super::suspicions::FailedFencings;
+use super::fencing::FenceState;
 use crate::replication::{Era, Mark};
 use crate::revisions::Past;
 
@@ -272,7 +273,7 @@ impl Series {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FenceVerdict {
     /// The device reports success. No other result counts as a fencing (invariant R3).
-    Done,
+    Done(Switching),
     /// It failed.
     Failed(String),
     /// It failed after a long wait, and was not retried, so that another device can be tried first.
@@ -306,8 +307,13 @@ pub struct FenceTask {
     pub target: String,
     /// Whether the target is this node.
     pub own: bool,
-    /// This is the `on` that ends a reboot by several devices.
+    /// This is the `on` that ends a reboot.
     pub ends_reboot: bool,
+    /// As far as the configuration shows, the device takes the target down by cutting its power. If it can switch off
+    /// and on, it then only switches off, also for a `reboot`.
+    pub cuts_power: bool,
+    /// The device's final report that the target is off makes it unnecessary to switch off.
+    pub is_off: bool,
     /// `off`, `on` or `reboot`.
     pub action: String,
     /// Ask the device for its hosts first.
@@ -421,7 +427,12 @@ pub enum Effect {
     /// Cancel this job as [`Effect::CancelFence`] does, and also kill its agent if that is running.
     KillFence(u64),
     /// Run the device of this job without waiting for the rest of its delay.
-    EndFenceDelay(u64),
+    EndFenceDelay {
+        /// The job.
+        job: u64,
+        /// Replaces [`FenceTask::is_off`].
+        is_off: bool,
+    },
     /// Ask a fence device for the power status of a node. The query is always left to finish.
     QueryPower(Box<PowerQuery>),
     /// A silent node is reported as off, but has not been fenced: the ring need not wait for it.
@@ -449,8 +460,8 @@ pub enum Effect {
     RecordRun(LastRun),
     /// Write a secret to the disk, or remove it.
     KeepSecret(Secret),
-    /// Write to the disk which fence devices have failed to fence a node.
-    KeepFailedFencings(FailedFencings),
+    /// Write to the disk what the next daemon has to know of the fence devices.
+    KeepFenceState(FenceState),
     /// Record for the next daemon how a resource was started, or that it does not run.
     KeepRunning {
         /// The resource.

@@ -83,11 +83,12 @@ pub use effects::{
     PowerQuery, Refusal, Reply, Request, RequestId, Saved, Series, Service, Watchdog,
 };
 pub use fencing::watchdog_wait;
+pub use fencing::{FenceState, not_reset};
 pub use observations::Observations;
 pub use requests::{command_limit, topic_of};
 pub use roster::Settings;
 pub use start_state::StartState;
-pub use suspicions::{FailedFencings, Sighting, called_off, not_switched};
+pub use suspicions::{Sighting, called_off};
 pub use watchdogs::Health;
 
 use context::Context;
@@ -188,10 +189,10 @@ impl Controller {
         self
     }
 
-    /// Adds the record that an earlier daemon has kept with [`Effect::KeepFailedFencings`].
+    /// Adds what an earlier daemon has kept with [`Effect::KeepFenceState`].
     #[must_use]
-    pub fn with_failed_fencings(mut self, record: FailedFencings) -> Controller {
-        self.suspicions.restore(record);
+    pub fn with_fence_state(mut self, state: FenceState) -> Controller {
+        self.fencing.restore(state);
         self
     }
 
@@ -390,13 +391,9 @@ impl Controller {
         of_nodes.collect()
     }
 
-    /// The fence devices that answer queries but have failed to fence their target, as pairs of the same form.
-    pub fn unswitched_devices(&self) -> Vec<(String, String)> {
-        let of_nodes = self.context.nodes().iter().flat_map(|(node, name)| {
-            let devices = self.suspicions.unswitched(&self.context, *node);
-            devices.into_iter().map(|device| (device.id, name.clone()))
-        });
-        of_nodes.collect()
+    /// The fence devices that have confirmed a fencing which their target has survived, as pairs of the same form.
+    pub fn disproved_devices(&self) -> Vec<(String, String)> {
+        self.fencing.disproved_devices(&self.context)
     }
 
     /// Whether this member coordinates.

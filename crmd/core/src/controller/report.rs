@@ -63,6 +63,7 @@ impl Controller {
             utc_offset_s: Some(cx.utc_offset_s),
             orderly_changes: true,
             stated_renames: true,
+            untested_fencing: self.fencing.untested_nodes(cx),
             load_limits: self
                 .coordination
                 .load_limits(cx, false)
@@ -153,7 +154,7 @@ impl Controller {
         warnings.extend(self.leases.warnings(cx));
         warnings.extend(node_warnings(cx));
         warnings.extend(self.coordination.pause_warning(cx));
-        warnings.extend(self.fencing.warnings());
+        warnings.extend(self.fencing.warnings(cx));
         warnings.extend(
             self.coordination.scheduler_error().map(|error| Trouble::SchedulerFailed { error }),
         );

@@ -58,6 +58,7 @@ impl Controller {
             // then, so that the node is not fenced early.
             Input::Silence(Silence::Restarted { node, remaining }) => {
                 self.coordination.pause_for_new_daemon(cx, node, remaining);
+                self.fencing.on_heard(node);
             }
             // The ring has not heard from a member for a while, or has heard from it again.
             Input::Silence(silence) => {
@@ -65,8 +66,8 @@ impl Controller {
                 self.suspicions.on_silence(cx, silence, out);
             }
             Input::PowerStatus { round, device, status } => {
-                if let Some(node) = self.suspicions.on_status(cx, round, &device, status, out) {
-                    self.fencing.on_reported_off(cx, node);
+                if let Some(proof) = self.suspicions.on_status(cx, round, &device, status, out) {
+                    self.fencing.on_reported_off(cx, proof.node, proof.final_devices);
                 }
             }
             // Check again soon which fence devices report the power state of the members correctly.

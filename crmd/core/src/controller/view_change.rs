@@ -206,6 +206,7 @@ impl Controller {
             is_restarting: self.lifecycle.restart_timeout().is_some(),
             activity: self.serving.activity(cx.now.mono),
             fence_targets: self.fencing.running_targets(cx),
+            fence_proofs: self.fencing.proofs_for_hello(),
         };
         self.out.send(Body::Hello(membership::hello(cx, introduction)));
     }

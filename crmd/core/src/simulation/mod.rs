@@ -238,9 +238,14 @@ fn two_supplies(seed: u64) -> World {
     w
 }
 
-/// What the devices were asked to do with the third node.
+/// What the devices were asked to do. Those that power a node on run at the same time, and are listed by name.
 fn calls(w: &World) -> Vec<String> {
-    w.fence_calls.iter().map(|(device, action, _)| format!("{device} {action}")).collect()
+    let mut calls: Vec<String> =
+        w.fence_calls.iter().map(|(device, action, _)| format!("{device} {action}")).collect();
+    for together in calls.split_mut(|call| !call.ends_with(" on")) {
+        together.sort();
+    }
+    calls
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crm_messaging::totem::Timing;
 use super::interruptions::{cluster, use_agent_with_status};
 use super::scenario::{Fencing, Quorum, Scenario};
 use super::two_nodes::pair;
-use super::world::Status;
+use super::world::{Model, Status};
 use super::*;
 use crate::controller::Input;
 
@@ -59,60 +59,94 @@ fn a_device_that_has_failed_to_fence_is_defective_until_it_answers() {
 }
 
 #[test]
-fn a_device_without_a_status_action_is_defective_from_a_failed_fencing_to_the_next_success() {
-    let mut w = pair(Quorum::TwoNode, Fencing::Power, N1).w;
-    w.power.status = Status::Unsupported;
-    use_agent_with_status(&mut w);
-    w.run_for(5_000);
-    assert_eq!(defects(&w), []);
-
-    for works in [false, true] {
-        w.fencing_works = works;
-        w.crash(N2);
-        w.run_for(20_000);
-        w.boot(N2);
-        w.run_for(20_000);
-        assert_eq!(defects(&w).iter().flatten().count(), usize::from(!works), "{:?}", defects(&w));
-    }
-}
-
-#[test]
-fn an_answer_does_not_clear_a_device_that_has_refused_to_switch() {
+fn a_failed_fencing_is_not_held_against_a_device_that_answers_again() {
     let mut w = cluster(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1, Timing::default());
 
     (w.power.status, w.fencing_works) = (Status::AlwaysOn, false);
     w.crash(N2);
     w.run_for(20_000);
     w.boot(N2);
-    w.run_for(70_000);
-    assert!(matches!(&defects(&w)[..], [Some(_)]), "{:?}", defects(&w));
+    w.run_for(20_000);
 
-    w.restart_daemon(N1);
-    w.run_for(20_000);
-    w.feed(N1, Input::DevicesTested);
-    w.run_for(20_000);
-    assert!(matches!(&defects(&w)[..], [Some(_)]), "{:?}", defects(&w));
+    assert_eq!((defects(&w), w.troubles()), (vec![None], vec![]));
+}
 
-    w.stop(N1);
-    w.run_for(20_000);
-    w.crash(N1);
-    w.boot(N1);
-    w.run_for(20_000);
-    assert!(matches!(&defects(&w)[..], [Some(_)]), "after a reboot: {:?}", defects(&w));
+fn untested(w: &World, node: NodeId) -> Vec<String> {
+    w.controller_of(node).state_reply().untested_fencing
+}
 
-    for status in [Status::Failing, Status::AlwaysOn] {
-        w.power.status = status;
-        w.feed(N1, Input::DevicesTested);
-        w.run_for(20_000);
+fn reboot_all(w: &mut World) {
+    [N1, N2].into_iter().for_each(|node| w.crash(node));
+    [N1, N2].into_iter().for_each(|node| w.boot(node));
+    w.merge_all();
+    w.run_for(30_000);
+}
+
+#[test]
+fn a_reset_with_a_new_boot_proves_a_device_for_that_node() {
+    for bmc in [Model::IPMI, Model::CYCLING, Model { confirmation: 20_000, ..Model::CYCLING }] {
+        let mut w = resets::cluster(2, bmc, false);
+        assert_eq!(untested(&w, N1), ["n1", "n2"]);
+
+        w.request_fencing(N1, N2, "reboot");
+        w.run_for(40_000);
+        assert_eq!(untested(&w, N1), ["n1"], "{bmc:?}");
+
+        reboot_all(&mut w);
+        assert_eq!([untested(&w, N1), untested(&w, N2)], [["n1"], ["n1"]], "{bmc:?}");
     }
-    assert!(matches!(&defects(&w)[..], [Some(_)]), "{:?}", defects(&w));
+}
 
-    w.fencing_works = true;
-    w.crash(N2);
-    w.run_for(20_000);
-    w.boot(N2);
-    w.run_for(20_000);
-    assert_eq!(defects(&w), [None]);
+/// A pair without services, whose device has confirmed a fencing of n2 without switching it.
+fn pair_with_a_disproved_device() -> World {
+    let mut w = resets::cluster(2, Model::IPMI, true);
+    w.configure(DEVICE, true);
+    w.rest();
+
+    w.lies = true;
+    w.request_fencing_test(N1, N2);
+    w.run_for(30_000);
+    w.lies = false;
+    w
+}
+
+fn disproved(w: &World) -> Vec<(String, String)> {
+    w.controller_of(N1).disproved_devices()
+}
+
+#[test]
+fn a_device_is_disproved_by_the_boot_that_it_has_confirmed_as_ended() {
+    let mut w = pair_with_a_disproved_device();
+    assert_eq!(disproved(&w), [("fence".to_string(), "n2".to_string())]);
+
+    reboot_all(&mut w);
+    w.change(N1, |configuration| {
+        configuration.find_id_mut("fence").unwrap().set_attr("id", "renamed");
+    });
+    w.rest();
+    assert_eq!(disproved(&w), [("renamed".to_string(), "n2".to_string())]);
+
+    w.fence_calls.clear();
+    let request = w.request_fencing(N1, N2, "reboot");
+    w.run_for(30_000);
+    assert!(!w.acknowledged(request) && w.fence_calls.is_empty());
+}
+
+#[test]
+fn a_real_test_or_another_outlet_ends_the_disproof() {
+    let mut w = pair_with_a_disproved_device();
+    w.request_fencing_test(N1, N2);
+    w.run_for(40_000);
+    assert_eq!((disproved(&w), untested(&w, N1)), (vec![], vec!["n1".to_string()]));
+
+    let mut w = pair_with_a_disproved_device();
+    w.change(N1, |configuration| {
+        let set = "<instance_attributes id='more'>\
+            <nvpair id='more-map' name='pcmk_host_map' value='n1:n1;n2:7'/></instance_attributes>";
+        configuration.find_id_mut("fence").unwrap().push(crm_core::cib::parse(set).unwrap());
+    });
+    w.rest();
+    assert_eq!((disproved(&w), untested(&w, N1).len()), (vec![], 2));
 }
 
 #[test]

@@ -123,7 +123,11 @@ impl Bug {
     pub fn hear(self, node: NodeId, chance: u64, input: Input) -> Option<Input> {
         match (self, input) {
             (Bug::FailedFencingCounts, Input::FenceDone { job, device, .. }) => {
-                Some(Input::FenceDone { job, device, verdict: FenceVerdict::Done })
+                Some(Input::FenceDone {
+                    job,
+                    device,
+                    verdict: FenceVerdict::Done(crm_lrm::fencing::Switching::Unknown),
+                })
             }
             (Bug::MinorityActs | Bug::MinorityCommits, Input::View(mut view)) => {
                 view.quorate = true;

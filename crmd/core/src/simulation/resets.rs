@@ -8,9 +8,9 @@ use super::scenario::{Fencing, Quorum, Scenario};
 use super::world::{LOGIN_TIMEOUT, Model, Surroundings, World};
 use super::{DEVICE, PRIMITIVES, calls, world};
 
-const MODELS: [Model; 3] = [Model::HYPERVISOR, Model::IPMI, Model::SLOW_IPMI];
+const MODELS: [Model; 4] = [Model::HYPERVISOR, Model::IPMI, Model::SLOW_IPMI, Model::CYCLING];
 
-fn cluster(nodes: u32, bmc: Model, fence_delay: bool) -> World {
+pub(super) fn cluster(nodes: u32, bmc: Model, fence_delay: bool) -> World {
     let surroundings =
         Surroundings { bmc: Some(bmc), boot_time: Some(6_000), ..Default::default() };
     cluster_in(surroundings, nodes, fence_delay)
@@ -137,7 +137,7 @@ fn a_device_that_is_replaced_during_its_delay_is_not_run_and_the_delay_continues
     w.run_to("the device", |w| !w.fence_calls.is_empty());
     assert!((ends - 100..ends + 600).contains(&w.time()), "{} ms, not {ends}", w.time());
     w.rest();
-    assert_eq!(calls(&w), ["corrected reboot"]);
+    assert_eq!(calls(&w), ["corrected reboot", "corrected on"]);
 }
 
 #[test]
@@ -191,10 +191,10 @@ fn a_dead_device_without_a_fallback_is_reported_while_it_is_tried_again() {
 /// The target reboots by itself, and rejoins long before its device cuts the power. The device confirms before or after
 /// the ring has missed the target again. After a cut, the firmware may take longer than the device.
 #[test]
-fn a_slow_device_does_not_reset_a_quickly_booting_node_for_ever() {
+fn a_slow_device_resets_a_quickly_booting_node_once() {
     for (nodes, confirmation) in [(2, 1_000), (2, 5_000), (3, 1_000), (3, 5_000)] {
         for firmware_seconds in [6, 30, 37, 55, 100] {
-            let bmc = Model { login: 38_000, dark: 1_000, confirmation };
+            let bmc = Model { login: 38_000, confirmation, ..Model::IPMI };
             let mut w =
                 cluster_in(Surroundings { bmc: Some(bmc), ..Default::default() }, nodes, false);
             let target = other_than(w.coordinator_id());
@@ -212,7 +212,7 @@ fn a_slow_device_does_not_reset_a_quickly_booting_node_for_ever() {
             }
 
             let case = format!("{nodes} nodes, {bmc:?}, firmware {firmware_seconds} s");
-            assert_eq!((w.fencings, w.is_up(target)), (2, true), "{case}");
+            assert_eq!((w.fencings, w.is_up(target)), (1, true), "{case}");
         }
     }
 }
@@ -220,7 +220,7 @@ fn a_slow_device_does_not_reset_a_quickly_booting_node_for_ever() {
 /// The device cuts the power at once, and confirms after the target has rejoined.
 #[test]
 fn a_real_loss_just_after_a_late_confirmation_is_fenced_at_once() {
-    let mut w = cluster(3, Model { confirmation: 38_000, ..Model::IPMI }, false);
+    let mut w = cluster(3, Model { confirmation: 38_000, ..Model::CYCLING }, false);
     let target = other_than(w.coordinator_id());
     w.crash(target);
     w.run_to("the order", |w| w.fencer_of(target).is_some());
@@ -230,4 +230,85 @@ fn a_real_loss_just_after_a_late_confirmation_is_fenced_at_once() {
     w.split(&[target]);
     w.run_for(8_000);
     assert_eq!(w.fencings, 2);
+}
+
+#[test]
+fn the_service_starts_before_the_node_is_powered_on_again() {
+    let mut w = cluster(2, Model::SLOW_LOGIN, false);
+    let target = w.location("a");
+    w.freeze_machine(target);
+
+    w.run_to("the failover", |w| w.runs_where("a") == [other_than(target)]);
+    assert!(!w.is_resetting(target) && !w.is_up(target));
+
+    w.run_for(30_000);
+    assert_eq!((w.fencings, w.is_up(target)), (1, true));
+}
+
+#[test]
+fn a_survivor_that_restarts_or_reboots_still_powers_its_peer_on() {
+    for reboots in [false, true] {
+        for wait in [0, 1_000, 2_500, 5_000] {
+            let mut w = cluster(2, Model::SLOW_LOGIN, false);
+            w.freeze_machine(NodeId(2));
+            w.run_to("the power cut", |w| w.fencings == 1);
+            w.run_for(wait);
+
+            if reboots {
+                w.crash(NodeId(1));
+                w.boot(NodeId(1));
+            } else {
+                w.restart_daemon(NodeId(1));
+            }
+            w.run_for(120_000);
+
+            assert_eq!(w.count_up(), 2, "reboots: {reboots}, after {wait} ms");
+            w.all_run_once(&["a", "b", "c", "d"]);
+        }
+    }
+}
+
+#[test]
+fn a_failed_power_on_is_repeated_twice() {
+    for (outage, is_back) in [(30_000, true), (90_000, false)] {
+        let mut w = cluster(2, Model::IPMI, false);
+        w.broken_calls.insert(("fence", "on"));
+        w.freeze_machine(NodeId(2));
+        w.run_for(outage);
+        w.all_run_once(&["a", "b", "c", "d"]);
+
+        w.broken_calls.clear();
+        w.run_for(600_000);
+        assert_eq!(calls(&w), ["fence reboot", "fence on", "fence on", "fence on"]);
+        assert_eq!(w.is_up(NodeId(2)), is_back, "after {outage} ms");
+    }
+}
+
+#[test]
+fn a_node_that_is_asked_to_stay_off_is_not_powered_on_by_an_earlier_reboot() {
+    let mut w = cluster(2, Model::IPMI, false);
+    w.broken_calls.insert(("fence", "on"));
+    w.freeze_machine(NodeId(2));
+    w.run_for(20_000);
+
+    w.broken_calls.clear();
+    w.request_fencing(NodeId(1), NodeId(2), "off");
+    w.run_for(600_000);
+    assert!(!w.is_up(NodeId(2)));
+}
+
+#[test]
+fn the_final_off_of_a_bmc_is_its_confirmation() {
+    for target in [NodeId(1), NodeId(2)] {
+        let mut w = cluster(2, Model { login: 2_000, ..Model::IPMI }, true);
+        use_agent_with_status(&mut w);
+        w.crash(target);
+
+        // The silence, one request, and the starts.
+        w.run_for(500 + 2_000 + 1_500);
+        w.all_run_once(&["a", "b", "c", "d"]);
+
+        w.run_for(30_000);
+        assert_eq!((calls(&w), w.is_up(target)), (vec!["fence on".to_string()], true));
+    }
 }

@@ -48,8 +48,8 @@ use super::planted::{Bug, forget_pending};
 use crate::controller::hooks::{Inspector, inspect, tamper};
 use crate::controller::replica::Replica;
 use crate::controller::{
-    Controller, Effect, FailedFencings, FenceTask, FenceVerdict, Input, LastRun, Now, Planned,
-    Reply, Request, RequestId, Service, Settings, watchdog_wait,
+    Controller, Effect, FenceState, FenceTask, FenceVerdict, Input, LastRun, Now, Planned, Reply,
+    Request, RequestId, Service, Settings, watchdog_wait,
 };
 use crate::storage::{Job, Writer};
 use crate::watch::End;
@@ -65,6 +65,9 @@ pub use self_fencing::{MSGWAIT, WATCHDOG};
 pub use situations::some_variant;
 use supervisors::Supervisors;
 pub use surroundings::Surroundings;
+
+/// The success of an ideal device, which reboots in one request and declares nothing.
+const DONE: FenceVerdict = FenceVerdict::Done(crm_lrm::fencing::Switching::Unknown);
 
 /// Of an agent.
 type Parameters = BTreeMap<String, String>;
@@ -196,7 +199,7 @@ pub struct World {
     /// How often somebody who was in the ring has been called dead.
     pub called_dead: u64,
     /// The record of failed fencings on each disk.
-    failed_fencings: BTreeMap<NodeId, FailedFencings>,
+    fence_states: BTreeMap<NodeId, FenceState>,
     /// The secrets on each disk.
     pub secrets: BTreeMap<NodeId, BTreeMap<String, Secret>>,
     /// How often each machine has lost its power.
@@ -345,7 +348,7 @@ impl World {
             missed_after: 0,
             answers_after: 400,
             called_dead: 0,
-            failed_fencings: BTreeMap::new(),
+            fence_states: BTreeMap::new(),
             secrets: BTreeMap::new(),
             boots: BTreeMap::new(),
             slow: None,
@@ -549,17 +552,24 @@ impl World {
                 }
             }
             Effect::Fence(task) => {
-                self.check_is_current(node, "fences", false);
+                if !task.ends_reboot {
+                    self.check_is_current(node, "fences", false);
+                }
+                if task.is_off && self.can_confirm_by_status() {
+                    return self.confirm_by_status(node, task);
+                }
                 let device = 50 + self.draw("devices", 300) + self.device_busy_for(&task.device);
                 let device = device + self.power.switching_time;
                 let delay = watchdog_wait(&task).map_or(device, supervisors::ms);
-                self.fence_delays.push(task.delay);
+                if !task.ends_reboot {
+                    self.fence_delays.push(task.delay);
+                }
                 let wait = supervisors::ms(task.delay);
                 self.schedule_at(node, wait + delay, Later::Fenced(task, self.now + wait));
             }
             Effect::CancelFence(job) => self.cancel_fence(node, job),
             Effect::KillFence(job) => self.kill_fence_agent(node, job),
-            Effect::EndFenceDelay(job) => self.end_fence_delay(node, job),
+            Effect::EndFenceDelay { job, is_off } => self.end_fence_delay(node, job, is_off),
             Effect::QueryPower(query) => self.query_power(node, *query),
             Effect::PresumeDead(other) => self.declare_dead(node, other),
             Effect::LookUp { to, inquiry } => {
@@ -651,7 +661,7 @@ impl World {
                 };
             }
             Effect::Save { name, text } => self.save(node, name, text),
-            Effect::KeepFailedFencings(record) => _ = self.failed_fencings.insert(node, record),
+            Effect::KeepFenceState(record) => _ = self.fence_states.insert(node, record),
             Effect::KeepSecret(secret) => {
                 self.secrets
                     .entry(node)
@@ -710,13 +720,13 @@ impl World {
             Later::Confirmed(job, device) => {
                 let verdict = match self.denies {
                     true => FenceVerdict::Failed("it did not answer within 60s".into()),
-                    false => FenceVerdict::Done,
+                    false => DONE,
                 };
                 self.feed(node, Input::FenceDone { job, device, verdict });
             }
             Later::Delivered(job, device) => {
                 self.fencings += 1;
-                self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
+                self.feed(node, Input::FenceDone { job, device, verdict: DONE });
             }
             Later::Write(job) => self.written(node, *job),
             Later::TimedOut(op, call) => self.timed_out(node, op, call),

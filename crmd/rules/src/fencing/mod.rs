@@ -111,14 +111,6 @@ pub struct Step {
     pub device: Device,
     /// `off`, `on` or `reboot`.
     pub action: String,
-    /// The target is already off, so a failure of this step does not fail the attempt.
-    pub optional: bool,
-}
-
-impl Step {
-    fn required(device: Device, action: &str) -> Step {
-        Step { device, action: action.to_string(), optional: false }
-    }
 }
 
 /// What the target of a job is to the cluster.
@@ -177,8 +169,7 @@ pub const WATCHDOG: &str = "watchdog";
 /// The parameter of that device: how long to wait for the watchdog.
 const WAIT_PARAM: &str = "wait";
 
-/// The attempts that may fence a node, in order. Each is a list of steps that must all succeed, except for the optional
-/// ones at its end.
+/// The attempts that may fence a node, in order. Each is a list of steps that must all succeed.
 ///
 /// They are those of [`attempted_devices`], followed by the wait for the target's watchdog. A device that does not
 /// cover the target is not filtered out here: its executor checks that before it runs the device.
@@ -239,34 +230,21 @@ pub fn wait_of(kind: &str, params: &Params) -> Option<Duration> {
 
 /// The steps with which the devices of one attempt carry out an action.
 ///
-/// A reboot by several devices is `off` by all of them, then `on`, because two outlets that feed one host must be off
-/// at the same time. The fencing has then succeeded, so a failed `on` does not fail it (as in Pacemaker 2.1).
+/// In a reboot by several devices, each of them switches off, because two outlets that feed one host must be off at the
+/// same time. The members that have run them power the target on again, after the fencing.
 fn steps(devices: Vec<Device>, action: &str) -> Vec<Step> {
-    if action != "reboot" || devices.len() < 2 {
-        return devices.into_iter().map(|device| Step::required(device, action)).collect();
-    }
-
-    let on_steps: Vec<Step> = devices
-        .iter()
-        .filter(|device| powers_on_in_reboot(device))
-        .map(|device| Device { delay: Duration::ZERO, ..device.clone() })
-        .map(|device| Step { device, action: "on".to_string(), optional: true })
-        .collect();
-    let off_steps = devices.into_iter().map(|device| Step::required(device, "off"));
-    off_steps.chain(on_steps).collect()
+    let action = if action == "reboot" && devices.len() > 1 { "off" } else { action };
+    devices.into_iter().map(|device| Step { device, action: action.to_string() }).collect()
 }
 
-/// Whether a device runs `on` in a reboot by several devices.
-fn powers_on_in_reboot(device: &Device) -> bool {
-    // Unfencing is a separate job, for when the node is back.
-    if device.unfences {
-        return false;
-    }
-    // With `pcmk_reboot_action=off`, the target has to stay off.
-    word(&device.params, "reboot") != "off"
+/// Whether a device that has switched its target off for a reboot powers it on again.
+///
+/// Unfencing is a separate job, for when the node is back. With `pcmk_reboot_action=off`, the target has to stay off.
+pub fn powers_on_in_reboot(params: &Params, unfences: bool) -> bool {
+    !unfences && word(params, "reboot") != "off"
 }
 
-/// A simplified [`attempts`], which needs no [`FenceRequest`] and returns only the devices that have to succeed in each
+/// A simplified [`attempts`], which needs no [`FenceRequest`] and returns only the devices of each
 /// attempt. It assumes that the lowest member coordinates, and that the target has no watchdog. For `is_first`, see
 /// [`FenceRequest::is_first`].
 pub fn fence_levels(
@@ -288,11 +266,7 @@ pub fn fence_levels(
         now,
         watchdog: None,
     };
-    attempts(cib, &request).into_iter().map(required_devices).collect()
-}
-
-fn required_devices(steps: Vec<Step>) -> Vec<Device> {
-    steps.into_iter().filter(|step| !step.optional).map(|step| step.device).collect()
+    attempted_devices(cib, &request)
 }
 
 /// The configured devices of each attempt, without the target's own watchdog.

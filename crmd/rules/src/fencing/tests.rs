@@ -90,29 +90,25 @@ fn a_level_of_several_devices_reboots_by_all_off_and_then_all_on() {
     let level = "<fencing-topology>\
         <fencing-level id='1' target='n2' index='1' devices='a'/>\
         <fencing-level id='2' target='n2' index='2' devices='b,a'/></fencing-topology>";
-    let steps = |text: &str, action: &str| -> Vec<Vec<(String, String, bool, u64)>> {
+    let steps = |text: &str, action: &str| -> Vec<Vec<(String, String, u64)>> {
         ask(&parse(text).unwrap(), "n2", action)
             .into_iter()
             .map(|a| {
-                let step = |s: Step| (s.device.id, s.action, s.optional, s.device.delay.as_secs());
+                let step = |s: Step| (s.device.id, s.action, s.device.delay.as_secs());
                 a.into_iter().map(step).collect()
             })
             .collect()
     };
-    let step =
-        |id: &str, action: &str, optional, delay| (id.into(), action.into(), optional, delay);
+    let step = |id: &str, action: &str, delay| (id.into(), action.into(), delay);
     let text = cib("", level).to_string();
-    let (off, on) =
-        ([step("b", "off", false, 2), step("a", "off", false, 0)], step("a", "on", true, 0));
-    let whole = [off.to_vec(), vec![step("b", "on", true, 0), on.clone()]].concat();
-    assert_eq!(steps(&text, "reboot"), [vec![step("a", "reboot", false, 0)], whole]);
-    // Any other action is what it is.
+
+    let off = vec![step("b", "off", 2), step("a", "off", 0)];
+    assert_eq!(steps(&text, "reboot"), [vec![step("a", "reboot", 0)], off.clone()]);
     assert_eq!(steps(&text, "off")[1], off);
-    // One that may only switch off leaves it so.
-    let set = "<instance_attributes id=\"i\">";
-    let only = format!("{set}<nvpair id='i3' name='pcmk_reboot_action' value='off'/>");
-    let whole = [off.to_vec(), vec![on]].concat();
-    assert_eq!(steps(&text.replace(set, &only), "reboot")[1], whole);
+
+    let only_off = Params::from([("pcmk_reboot_action".into(), "off".into())]);
+    assert!(powers_on_in_reboot(&Params::new(), false));
+    assert!(!powers_on_in_reboot(&only_off, false) && !powers_on_in_reboot(&Params::new(), true));
 }
 
 #[test]

@@ -96,12 +96,8 @@ impl Devices {
                 INTERVAL
             }
             Some(Err(reason)) if known.has_failed => {
-                known.defects = vec![FenceDefect {
-                    device: device.id.clone(),
-                    target: None,
-                    reason,
-                    is_unswitched: false,
-                }];
+                known.defects =
+                    vec![FenceDefect { device: device.id.clone(), target: None, reason }];
                 SHORT_INTERVAL
             }
             Some(Err(_)) => {
@@ -117,12 +113,7 @@ impl Devices {
     pub fn tested(&mut self, surveys: &Surveys, now: Duration) {
         for survey @ Survey { device, trouble, hosts, is_asked, .. } in &surveys.devices {
             let Some(known) = self.all.get_mut(device) else { continue };
-            let defect = |target, reason| FenceDefect {
-                device: device.clone(),
-                target,
-                reason,
-                is_unswitched: false,
-            };
+            let defect = |target, reason| FenceDefect { device: device.clone(), target, reason };
             let of_target = |node: &String| {
                 let unlisted = is_asked.then(|| format!("it does not list {node}"));
                 Some(defect(
@@ -164,15 +155,12 @@ impl Devices {
             tested_at.is_none_or(|at| at < sighting.at)
         };
 
-        for Sighting { device, target, defect, is_unswitched, .. } in
-            sightings.iter().filter(is_newer)
-        {
+        for Sighting { device, target, defect, .. } in sightings.iter().filter(is_newer) {
             all.retain(|known| known.device != *device || known.target.as_ref() != Some(target));
             all.extend(defect.iter().map(|reason| FenceDefect {
                 device: device.clone(),
                 target: Some(target.clone()),
                 reason: reason.clone(),
-                is_unswitched: *is_unswitched,
             }));
         }
         all
@@ -217,7 +205,6 @@ mod tests {
             device: "f".into(),
             target: "n2".into(),
             defect: Some("it reports n2 as off".into()),
-            is_unswitched: false,
             at: Duration::from_secs(second),
         };
         assert_eq!(devices.defects(&[called_off(5)]).len(), 1);

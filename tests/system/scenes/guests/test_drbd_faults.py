@@ -69,7 +69,7 @@ def test_hung_secondary(shop: Shop) -> None:
     active.run("dmesg --clear")
     standby.pause()
     active.wait_for("crm status | grep io-suspended")
-    active.run("! crm status | grep 'db-stack.*up, protected'")
+    active.run("! crm status | grep -E 'up, (protected|fencing untested):.*db-stack'")
     shop.insert(active, "alone")
     active.run("! dmesg | grep 'helper broken'")
     standby.wait_for("crm cluster wait_for_startup", GUEST_DEADLINE)

@@ -45,7 +45,7 @@ def test_a_new_installation_is_untested_and_its_stray_address_is_reported() -> N
         cluster.configure(f"primitive vip ocf:crm:IPaddr2 params ip={address} op monitor interval=10s\n")
         for node in (first, second, first):
             first.run(f"crm -w resource move vip {node}; crm -w resource clear vip")
-        first.wait_for("crm status | grep 'up, protected'")
+        first.wait_for("crm status | grep 'up, fencing untested'")
 
         second.run("systemctl stop crm; rm -r /var/lib/crm /etc/crm/*; install -d /var/lib/crm")
         second.run(join_command(first.run("crm cluster token 2>&1")))

@@ -6,7 +6,7 @@ from lab import LAYOUTS, Crm, Lab, wait_until
 # Longer than the 30 s that other requests may take.
 SLOW_OUTLET = "confirmation=45"
 # The power is cut only after the login. Monitors and status queries stay fast.
-SLOW_LOGIN = '[ "$action" != reboot ] || login=38'
+SLOW_LOGIN = '[ "$action" != off ] || login=38'
 
 
 @pytest.mark.long
@@ -25,7 +25,7 @@ def test_the_shell_waits_for_a_slow_device() -> None:
 
 
 @pytest.mark.long
-def test_a_node_that_rejoins_before_the_power_cut_is_not_reset_for_ever() -> None:
+def test_a_node_that_rejoins_before_the_power_cut_is_reset_once() -> None:
     with Lab(2) as lab:
         cluster = Crm(lab, LAYOUTS["pair"])
         cluster.form()
@@ -37,10 +37,10 @@ def test_a_node_that_rejoins_before_the_power_cut_is_not_reset_for_ever() -> Non
         target.power_on()
         survivor.wait_for(f"crm_node --partition | grep -w {target}")
         assert lab.fenced() == []
-        wait_until("the second power cut", lambda: len(lab.fenced()) == 2)
+        wait_until("the power cut", lambda: len(lab.fenced()) == 1)
 
-        # In a loop of resets, the next order is given before the target is back.
+        # A second order would be given before the target is back.
         target.wait_for_boot()
         cluster.wait_for_member(target)
-        assert survivor.run(f"crm history events | grep -c 'to reboot {target}'") == "2"
-        assert lab.fenced() == [str(target)] * 2
+        assert survivor.run(f"crm history events | grep -c 'to reboot {target}'") == "1"
+        assert lab.fenced() == [str(target)]

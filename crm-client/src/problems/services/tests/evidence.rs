@@ -89,6 +89,21 @@ fn a_failover_is_untested_until_the_service_has_run_on_the_other_node() {
 }
 
 #[test]
+fn fencing_is_untested_until_a_device_has_reset_the_node_of_the_service() {
+    for (untested, summary) in [("n1", "up, fencing untested"), ("n2", "up, protected")] {
+        let mut pair = Pair::new();
+        pair.watch(&switchover());
+        pair.daemon.reply.as_mut().unwrap().untested_fencing = vec![untested.into()];
+
+        pair.expect(summary, "");
+        let command = pair.evidence("web").test_command;
+        let names_test =
+            command.is_some_and(|text| text.starts_with("crm cluster fence-test --for-real n1"));
+        assert_eq!(names_test, untested == "n1");
+    }
+}
+
+#[test]
 fn the_record_does_not_change_in_an_idle_cluster() {
     let mut pair = Pair::new();
     let first = pair.watch(&switchover());

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use crm_core::model::status::{self, NodeState, remote_state};
+use crm_core::model::status::{self, NodeState, Standing, remote_state};
 use crm_messaging::invariant;
 use crm_messaging::proto::peer::AskFence;
 use crm_messaging::proto::peer::envelope::Body;
@@ -125,6 +125,14 @@ impl Fencing {
             // Unlike the other refusals, this one is remembered. It holds only while B's job lasts, and a repetition
             // that arrived after that job would fence A after all.
             return self.answered.answer(vec![asker], false, &reason, out);
+        }
+
+        // The request has just missed a reboot, whose second half is still running. It must not cause another one.
+        let standing = cx.node_named(name).and_then(|node| cx.standing(node));
+        let is_rebooting =
+            standing == Some(Standing::Fenced) && self.power_on.is_completing_reboot(name);
+        if action == "reboot" && is_rebooting && !ask.is_test {
+            return self.answered.answer(vec![asker], true, "", out);
         }
 
         if self.would_join_superseded_job(cx, asker, name, action) {

@@ -15,6 +15,7 @@
 
 use std::collections::BTreeSet;
 
+use crm_lrm::fencing::Switching;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Fenced};
@@ -22,10 +23,10 @@ use crm_rules::fencing::{WATCHDOG, is_for_other_nodes};
 
 use super::jobs::{Job, State};
 use super::records::{self, OPERATOR, Recorded};
-use super::{Fencing, log};
+use super::{Fencing, log, not_reset};
 use crate::controller::FenceVerdict;
 use crate::controller::context::{Context, StatusWriter};
-use crate::controller::events::{Change, Event};
+use crate::controller::events::{Change, Event, FencedNode};
 use crate::controller::outbox::Outbox;
 use crate::controller::watchdogs::Watchdogs;
 
@@ -90,7 +91,21 @@ impl Fencing {
         if order.device == WATCHDOG && cx.node_named(&order.target) == Some(cx.local()) {
             out.raise(Event::SelfFencingOrdered { job: order.job });
         }
-        self.tasks.on_order(cx, order, out);
+        self.power_on.on_order(cx, &order, out);
+        // The write of the duty to power on begins before the agent does.
+        self.keep_state(out);
+        self.tasks.on_order(cx, order, &self.reported_off, out);
+    }
+
+    /// Why this member must not run the device of an order, if that device is disproved for the target.
+    pub fn refusal(&self, cx: &Context, order: &FenceOrder) -> Option<String> {
+        if order.executor != cx.local().0 || order.action == "on" || order.is_test {
+            return None;
+        }
+
+        let outlet = (order.device.clone(), order.target.clone());
+        let is_disproved = self.proofs.disproved(cx).contains(&outlet);
+        is_disproved.then(|| format!("it is not used, because {}", not_reset(&order.target)))
     }
 
     /// Takes the place of [`Fencing::on_order`] if the order names this member, which knows that the device controls
@@ -112,9 +127,9 @@ impl Fencing {
         out.send(Body::FenceOutcome(outcome));
     }
 
-    /// The node that a device has tried to fence.
-    pub fn tried_target(&self, cx: &Context, outcome: &FenceOutcome) -> Option<NodeId> {
-        if outcome.not_mine || outcome.canceled {
+    /// The node that a device has tried to fence, if it has failed.
+    pub fn failed_target(&self, cx: &Context, outcome: &FenceOutcome) -> Option<NodeId> {
+        if outcome.success || outcome.not_mine || outcome.canceled {
             return None;
         }
 
@@ -122,9 +137,12 @@ impl Fencing {
         cx.node_named(&order.target)
     }
 
-    /// Decides whether the agents that this member is about to start or to retry are still needed.
+    /// Decides whether the agents that this member is about to start or to retry are still needed, and powers on the
+    /// nodes that it has switched off for a reboot.
     pub fn check_tasks(&mut self, cx: &Context, out: &mut Outbox) {
         self.tasks.check(cx, &self.orders, &self.reported_off, out);
+        self.power_on.start_due(cx, &mut self.last_job, out);
+        self.keep_state(out);
     }
 
     /// A device on this node has finished. Broadcasts the outcome.
@@ -137,10 +155,25 @@ impl Fencing {
         mut verdict: FenceVerdict,
         out: &mut Outbox,
     ) {
-        // If the target has rejoined with a boot that began before the agent started, a success ends that boot too.
-        // Only this member knows when the agent started, so it decides that, and reports it in the outcome.
+        if self.power_on.runs(job) {
+            return self.power_on.on_verdict(cx, job, &verdict, out);
+        }
+
+        // In a level of several devices, the order is `off` for any kind of device.
+        let was_ordered_off = self.orders.get(job).is_some_and(|order| order.action == "off");
+        let is_off = match verdict {
+            FenceVerdict::Done(switching) => switching == Switching::OffAndOn || was_ordered_off,
+            _ => false,
+        };
+        self.power_on.on_switched_off(job, &device, is_off);
+
+        // If the target has rejoined, a success ends that boot too if the target stays off, or if the boot began before
+        // the agent started. Only this member knows when its agent ran, so it decides that, and reports it.
         let agent_start = self.tasks.earliest_start(job, &device);
-        let covers_join = agent_start.and_then(|start| self.orders.covered_join(job, start));
+        let covers_join = match verdict {
+            FenceVerdict::Done(Switching::OffAndOn) => self.orders.last_join(job),
+            _ => agent_start.and_then(|start| self.orders.covered_join(job, start)),
+        };
 
         // This discards the task, and with it the start time that was read above.
         let must_report = self.tasks.finish(job, &device, &verdict);
@@ -153,7 +186,7 @@ impl Fencing {
             && let Some(reason) = self.orders.doubt_watchdog(cx, job)
         {
             verdict = FenceVerdict::Failed(reason.into());
-        } else if verdict == FenceVerdict::Done
+        } else if matches!(verdict, FenceVerdict::Done(_))
             && let Some(reason) =
                 self.orders.doubt_sbd(cx, job, |node| watchdogs.ignores_sbd(cx, node))
         {
@@ -177,8 +210,10 @@ impl Fencing {
         outcome: &FenceOutcome,
         out: &mut Outbox,
     ) {
-        if let Some(order) = self.orders.note_outcome(cx, from, outcome) {
-            self.late_resets.note_success(cx, order);
+        if let Some(order) = self.orders.note_outcome(cx, from, outcome)
+            && let Some(claim) = order.claim(cx, outcome)
+        {
+            self.proofs.claim(cx, &order.devices(), &claim);
         }
 
         if self.is_coordinator {
@@ -213,6 +248,14 @@ impl Fencing {
         records::write(cx, &self.orders, fenced)
     }
 
+    /// A record has been written. If it says that this node is dead, that disproves the device.
+    pub fn on_fenced(&mut self, cx: &Context, target: &FencedNode, out: &mut Outbox) {
+        if target.is_dead && target.member() == Some(cx.local()) {
+            self.proofs.on_own_fencing(cx);
+            self.keep_state(out);
+        }
+    }
+
     /// Ends the orders and jobs that a record answers, and answers their clients. The plan is notified, unless it still
     /// waits for a fencing of the target's present boot.
     ///
@@ -221,6 +264,7 @@ impl Fencing {
     pub fn close_jobs(&mut self, cx: &Context, fenced: &Fenced, out: &mut Outbox) {
         let Fenced { target, action, success, .. } = fenced;
         let with_open_order = self.orders.close(cx, fenced);
+        self.power_on.on_record(cx, fenced, out);
         if fenced.device == OPERATOR {
             // The operator has confirmed that the target is off, and may power it on at any time. An agent that is
             // still running could then reset it, although the record has closed that agent's order.
@@ -266,7 +310,12 @@ impl Fencing {
 fn outcome_of(job: u64, device: String, verdict: FenceVerdict) -> FenceOutcome {
     let base = FenceOutcome { job, device, ..FenceOutcome::default() };
     match verdict {
-        FenceVerdict::Done => FenceOutcome { success: true, ..base },
+        FenceVerdict::Done(switching) => FenceOutcome {
+            success: true,
+            ends_boot: switching != Switching::Unknown,
+            stays_off: switching == Switching::OffAndOn,
+            ..base
+        },
         FenceVerdict::NotMine => FenceOutcome { not_mine: true, ..base },
         FenceVerdict::Failed(message) => FenceOutcome { message, ..base },
         FenceVerdict::FailedSlowly { reason, may_repeat } => {

@@ -8,7 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_core::devices::Devices;
+use crm_core::agents::{Facts, Fencing};
+use crm_core::devices::{self, Devices};
 use crm_lrm::FenceDevice;
 use crm_lrm::operation::AgentName;
 use crm_messaging::group::NodeId;
@@ -111,6 +112,33 @@ pub fn local_devices(cx: &Context) -> Vec<FenceDevice> {
             fence_device(device.id().into(), device.kind().into(), device.params(Some(&node)))
         })
         .collect()
+}
+
+/// How a device is configured for this node; none if this node may not run it.
+pub(super) fn local_device(cx: &Context, id: &str) -> Option<FenceDevice> {
+    local_devices(cx).into_iter().find(|device| device.id == id)
+}
+
+/// Whether a device is configured to provide unfencing.
+pub(super) fn unfences(cx: &Context, id: &str) -> bool {
+    Devices::new(cx.document(), cx.moment()).find(id).is_some_and(|device| device.unfences())
+}
+
+/// Whether a device may fence by cutting the power itself. The metadata of its agent has to confirm that.
+pub(super) fn may_cut_power(cx: &Context, id: &str) -> bool {
+    let devices = Devices::new(cx.document(), cx.moment());
+    let Some(device) = devices.find(id).filter(|device| !device.unfences()) else { return false };
+
+    matches!(
+        Facts::of_fence_agent(device.kind()).fencing(),
+        None | Some(Fencing::Controller | Fencing::PowerSwitch | Fencing::ByNodeName)
+    )
+}
+
+/// Whether a real test can show that a device resets a node.
+pub(super) fn can_be_proved(device: &devices::Device<'_>) -> bool {
+    let fencing = Facts::of_fence_agent(device.kind()).fencing();
+    !device.unfences() && !matches!(fencing, Some(Fencing::Manual | Fencing::Simulated))
 }
 
 /// The fencing levels of every node, in the order in which they are tried.

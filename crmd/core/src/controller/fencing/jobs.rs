@@ -11,8 +11,8 @@
 //! the member that runs the device ([`orders`](super::orders)), and a round ends with a *record* for the status.
 //! [`Job`] describes the lifecycle.
 //!
-//! - The action `on` *unfences* the target. That differs from *powering on*: the optional steps that complete a reboot
-//!   through several devices, after all of them have powered the target off.
+//! - The action `on` *unfences* the target. That differs from [powering it on](super::power_on) after a reboot's `off`,
+//!   which is no part of a job.
 //! - In a *fence race*, both sides of a partition fence each other. Delays decide which side is first.
 //! - A *self-fencing* device (SBD or a watchdog) only waits until the target must have reset itself.
 
@@ -20,13 +20,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
-use crm_messaging::group::{NodeId, View};
+use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, AskFence, FenceOrder, Fenced, FencingUnderWay};
 use crm_rules::fencing::{
     Device, FenceRequest, Step, TargetKind, Unfencing, attempts, use_same_devices,
 };
 
-use super::orders::{Order, Orders, Outcome, time_allowed};
+use super::orders::{Order, Orders, time_allowed};
 use super::records::new_record;
 use super::round::Round;
 use super::{SCHEDULER, same_purpose};
@@ -59,12 +59,6 @@ pub(super) enum State {
     Ended,
 }
 
-/// Whether `order` is for the last required step of `attempt`.
-fn ends_with_order(attempt: &[Step], order: &Order) -> bool {
-    let last_required = attempt.iter().rfind(|step| !step.optional);
-    last_required.is_some_and(|step| step.device.id == order.device && step.action == order.action)
-}
-
 /// The device timeout of a job that two clients share: the longer one, unless either leaves it to the cluster.
 fn shared_timeout_ms(first: u64, second: u64) -> u64 {
     if first == USE_CLUSTER_TIMEOUT || second == USE_CLUSTER_TIMEOUT {
@@ -85,8 +79,6 @@ fn shared_timeout_ms(first: u64, second: u64) -> u64 {
 /// | No attempt is left                      | `Due`, `Running` | `Waiting` | ends, and counts as a failure   |
 /// | The wait expires, or a client asks      | `Waiting`        | `Due`     |                                 |
 /// | The runner starts over                  | `Running`        | `Due`     | ends, without counting          |
-/// | The same after repeated late resets     | `Running`        | `Waiting` | ends, without counting          |
-/// | The view changes while powering on      | any              | `Due`     | continues with the current step |
 ///
 /// An [adopted](Job::adopt) job begins as `Running` instead, in the middle of a round.
 ///
@@ -97,11 +89,13 @@ pub(super) struct Job {
     pub(super) id: u64,
     pub(super) target: String,
     /// What the job as a whole does: `off`, `reboot` or `on`. An order calls this its `purpose`. The order's own
-    /// `action` is that of one step, and may differ: a `reboot` through several devices has the steps `off` and `on`.
+    /// `action` is that of one step, and may differ: a `reboot` through several devices has an `off` for each.
     pub(super) action: String,
     client: String,
     /// The requests of clients that wait for the result.
     pub(super) askers: Vec<Asker>,
+    /// A client has asked for a real test, which also uses disproved devices.
+    is_test: bool,
     /// The plan needs it, not only a client.
     pub(super) is_planned: bool,
     /// The target has rebooted and rejoined since the order, and the plan needs that later boot fenced. The success of
@@ -146,6 +140,7 @@ impl Job {
             action: action.to_string(),
             client: client.to_string(),
             askers: Vec::new(),
+            is_test: false,
             is_planned: false,
             is_outdated: false,
             delay,
@@ -163,20 +158,12 @@ impl Job {
     }
 
     /// Creates a job for an order that has none, such as an order of an earlier coordinator. The job waits for the
-    /// order's outcome, and then powers the target on again if the order's attempt has several devices.
-    pub(super) fn adopt(cx: &Context, watchdogs: &Watchdogs, id: u64, order: &Order) -> Job {
-        let job_action = &order.purpose;
-        let mut job = Job::new(id, &order.target, job_action, &order.client, None);
+    /// order's outcome.
+    pub(super) fn adopt(id: u64, order: &Order) -> Job {
+        let mut job = Job::new(id, &order.target, &order.purpose, &order.client, None);
 
         let device = Device::running_on(&order.device, order.executor);
-        let mut steps = vec![Step { device, action: order.action.clone(), optional: false }];
-        let attempts = job.current_attempts(cx, watchdogs);
-        if let Some(attempt) = attempts.into_iter().find(|attempt| ends_with_order(attempt, order))
-        {
-            steps.extend(attempt.into_iter().filter(|step| step.optional));
-        }
-
-        job.round = Round::new(vec![steps]);
+        job.round = Round::new(vec![vec![Step { device, action: order.action.clone() }]]);
         Job { is_in_round: true, is_adopted: true, state: State::Running(order.deadline), ..job }
     }
 
@@ -197,6 +184,8 @@ impl Job {
         } else {
             shared_timeout_ms(self.device_timeout_ms, ask.device_timeout_ms)
         };
+
+        self.is_test |= ask.is_test;
 
         let names_devices = !ask.automatic_devices.is_empty() || !ask.on_target_devices.is_empty();
         if self.action == "on" && names_devices {
@@ -239,7 +228,7 @@ impl Job {
 
     /// Whether a device may be taking the target down right now.
     pub(super) fn is_fencing(&self) -> bool {
-        self.has_started() && self.action != "on" && !self.round.is_powering_on()
+        self.has_started() && self.action != "on"
     }
 
     /// Whether this partition may run the job. A partition without quorum fences no node outside it.
@@ -263,9 +252,9 @@ impl Job {
         }
     }
 
-    /// What clients see of a started job. Powering the target on again does not count as fencing.
+    /// What clients see of a started job.
     pub(super) fn progress(&self) -> Option<FencingUnderWay> {
-        if !self.has_started() || self.round.is_powering_on() {
+        if !self.has_started() {
             return None;
         }
 
@@ -285,28 +274,10 @@ impl Job {
         }
 
         let node = self.target.clone();
-        if self.round.is_powering_on() {
-            return Some(Trouble::SwitchedOn { node });
-        }
         Some(match &self.round.slow_error {
             Some(error) => Trouble::FencingContinues { node, error: error.clone() },
             None => Trouble::BeingFenced { node, action: self.action.clone() },
         })
-    }
-
-    /// Continues in a new view. Returns false if the job has to be dropped, because no outcome can be expected for its
-    /// current step. `order` is the last one that took the target down: those that power it on are not tracked.
-    pub(super) fn resume(&mut self, view: &View, order: &Order) -> bool {
-        // A member that has rejoined will not report the outcome of an earlier order.
-        let stays = |node: &NodeId| view.members.contains(node) && !view.joined.contains(node);
-        if !self.round.is_powering_on() {
-            return order.outcome == Outcome::Pending && stays(&order.executor);
-        }
-
-        // The order to power on may not have reached anyone. It is sent again, because powering on twice does no harm.
-        self.state = State::Due;
-        self.round.retain_executors(stays);
-        true
     }
 
     fn target_kind(&self, cx: &Context) -> TargetKind {
@@ -421,7 +392,7 @@ impl Job {
         executor: NodeId,
         is_target_off: bool,
     ) -> FenceOrder {
-        let Step { device, action: step_action, optional } = step;
+        let Step { device, action: step_action } = step;
         let mut device = device.on(executor);
         let mut delay = self.take_delay(cx, &device, is_target_off);
 
@@ -446,8 +417,9 @@ impl Job {
             client: self.client.clone(),
             last: self.round.is_last(),
             action: step_action,
-            // `spare` is the message's name for a step that only powers on.
-            spare: optional,
+            spare: false,
+            // A plan must not rely on a disproved device, even if a test shares its job.
+            is_test: self.is_test && !self.is_planned,
             device: device.id,
             agent: Some(Agent {
                 class: "stonith".into(),

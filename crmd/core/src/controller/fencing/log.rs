@@ -101,13 +101,3 @@ pub(super) fn log_abandoned(target: &str, reason: &str, out: &mut Outbox) {
         ..Event::new(Code::FencingFailed, target, reason.into())
     });
 }
-
-/// Logs that the fencing of a lost node is postponed until `until`, because a device has probably just reset it.
-pub(super) fn log_wait_for_boot(cx: &Context, target: &str, until: Duration, out: &mut Outbox) {
-    let seconds = until.saturating_sub(cx.now.mono).as_secs();
-    let text = format!(
-        "{target} has twice rejoined before its fencing ended, and may be booting again; it is fenced in {seconds} s unless \
-         it returns ('crm node fence {target}' does not wait)"
-    );
-    out.log("fencing", target, "", text);
-}

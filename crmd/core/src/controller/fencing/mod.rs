@@ -9,7 +9,11 @@
 //! transitions, so an abort does not wait for them. A job whose device is running outlives a view change and its
 //! coordinator.
 //!
-//! The action `on` *unfences* a node. A *boot* of a node lasts from one start of its machine to the next.
+//! Where a device can do that, a reboot is `off`, the record, and then `on`, for which nothing waits ([`power_on`]). The
+//! boot with which the node returns shows whether the device has controlled the right machine ([`proofs`]).
+//!
+//! As a job, the action `on` *unfences* a node.
+//! A *boot* of a node lasts from one start of its machine to the next.
 //! An order is for one boot, so its success may prove nothing about a target that has returned; see [`orders`].
 //!
 //! A *grace period* is a short time ([`GRACE`]) after a partition gains quorum, in which plans do not fence the nodes
@@ -29,13 +33,15 @@ mod clients;
 mod delivery;
 pub(super) mod devices;
 mod jobs;
-mod late_resets;
 mod log;
 mod orders;
 mod power;
+mod power_on;
+mod proofs;
 mod records;
 mod round;
 mod runner;
+pub(super) mod selection;
 mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,17 +54,20 @@ use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crm_messaging::invariant;
 use crm_messaging::proto::peer::remote_change::Kind;
 use crm_messaging::proto::peer::{FencingUnderWay, Hello, RemoteChange};
+use serde::{Deserialize, Serialize};
 
+use super::Effect;
 use super::context::Context;
 use super::outbox::Outbox;
 use super::requests::{Asker, answer};
 use super::watchdogs::Watchdogs;
 pub use devices::{levels, local_devices, watchdog_wait};
 use jobs::{Job, State};
-use late_resets::LateResets;
 pub use log::{log_need, log_record};
 use orders::Orders;
 use power::ReportedOff;
+use power_on::{Outlet, PowerOn};
+use proofs::Proofs;
 pub use records::{Recorded, as_ineffective, clean_up_history, declare_dead};
 use runner::Runner;
 use tasks::Tasks;
@@ -79,6 +88,11 @@ const JOB_COUNTER_MASK: u64 = 0xf_ffff;
 /// Whether two fencing actions serve the same request: `off` and `reboot` do, and neither serves a request for `on`.
 pub fn same_purpose(action: &str, other_action: &str) -> bool {
     (action == "on") == (other_action == "on")
+}
+
+/// Why a device is disproved for a node.
+pub fn not_reset(node: &str) -> String {
+    format!("it has confirmed a fencing of {node} that did not reset that node")
 }
 
 /// The 64-bit FNV-1a hash.
@@ -126,13 +140,32 @@ struct Grace {
     absent: BTreeSet<NodeId>,
 }
 
+/// What a member keeps on its disk about the fence devices.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FenceState {
+    proofs: Proofs,
+    /// The outlets that have to be powered on again.
+    power_on: Vec<Outlet>,
+}
+
+#[cfg(test)]
+impl FenceState {
+    /// Whether some node has yet to be powered on.
+    pub(crate) fn owes_power_on(&self) -> bool {
+        !self.power_on.is_empty()
+    }
+}
+
 /// The fencing that is in progress.
 #[derive(Clone, Debug)]
 pub struct Fencing {
     orders: Orders,
     tasks: Tasks,
     reported_off: ReportedOff,
-    late_resets: LateResets,
+    power_on: PowerOn,
+    proofs: Proofs,
+    /// What was last written to the disk.
+    kept: FenceState,
     is_coordinator: bool,
     /// Empty unless this member coordinates.
     jobs: Vec<Job>,
@@ -155,7 +188,9 @@ impl Fencing {
             orders: Orders::default(),
             tasks: Tasks::default(),
             reported_off: ReportedOff::default(),
-            late_resets: LateResets::default(),
+            power_on: PowerOn::default(),
+            proofs: Proofs::default(),
+            kept: FenceState::default(),
             is_coordinator: false,
             jobs: Vec::new(),
             suspended: Vec::new(),
@@ -164,6 +199,36 @@ impl Fencing {
             grace: None,
             readmission_until: Duration::ZERO,
         }
+    }
+
+    /// Continues with what an earlier daemon has kept.
+    pub fn restore(&mut self, state: FenceState) {
+        self.proofs = state.proofs.clone();
+        self.power_on = PowerOn::restore(state.power_on.clone());
+        self.kept = state;
+    }
+
+    /// Writes the state to the disk, if it has changed.
+    fn keep_state(&mut self, out: &mut Outbox) {
+        let power_on = self.power_on.outlets();
+        if self.kept.proofs != self.proofs || self.kept.power_on != power_on {
+            self.kept = FenceState { proofs: self.proofs.clone(), power_on };
+            out.push(Effect::KeepFenceState(self.kept.clone()));
+        }
+    }
+
+    /// The devices that are disproved, as pairs of device ID and node name.
+    pub fn disproved_devices(&self, cx: &Context) -> Vec<(String, String)> {
+        self.proofs.disproved(cx)
+    }
+
+    /// The nodes that have devices, none of which has been proved for them.
+    pub fn untested_nodes(&self, cx: &Context) -> Vec<String> {
+        self.proofs.untested_nodes(cx)
+    }
+
+    pub fn proofs_for_hello(&self) -> String {
+        self.proofs.to_wire()
     }
 
     pub fn has_jobs(&self) -> bool {
@@ -180,12 +245,14 @@ impl Fencing {
         self.jobs.iter().filter_map(Job::progress).collect()
     }
 
-    pub fn warnings(&self) -> impl Iterator<Item = Trouble> + '_ {
-        self.jobs.iter().filter_map(Job::warning)
+    pub fn warnings(&self, cx: &Context) -> impl Iterator<Item = Trouble> + '_ {
+        let disproved = self.proofs.disproved(cx).into_iter();
+        let disproved = disproved.map(|(device, node)| Trouble::DeviceDisproved { device, node });
+        self.jobs.iter().filter_map(Job::warning).chain(disproved)
     }
 
     pub fn wake_at(&self) -> Option<Duration> {
-        self.jobs.iter().filter_map(Job::wake_at).min()
+        self.jobs.iter().filter_map(Job::wake_at).chain(self.power_on.wake_at()).min()
     }
 
     /// The targets of orders whose outcome is not recorded yet.
@@ -234,8 +301,7 @@ impl Fencing {
     /// `view` is about to be installed.
     pub fn begin_view(&mut self, cx: &Context, view: &View) {
         self.orders.begin_view(cx, view);
-        self.late_resets.begin_view(cx, &self.orders, view);
-        self.reported_off.forget(&view.members);
+        view.members.iter().for_each(|node| self.reported_off.forget(*node));
         self.answered.forget_requests_of(&view.joined);
         self.update_grace(cx, view);
     }
@@ -274,6 +340,7 @@ impl Fencing {
     /// be left to power its target on again.
     pub fn on_hellos(&mut self, cx: &Context, hellos: &BTreeMap<NodeId, Hello>, out: &mut Outbox) {
         self.orders.identify_targets(cx, hellos);
+        self.proofs.on_hellos(cx, hellos);
 
         for (&executor, hello) in hellos {
             for target in hello.fence_targets.iter().copied().map(NodeId) {
@@ -316,12 +383,20 @@ impl Fencing {
     }
 
     /// A power status query has shown that a node is off; see [`power`].
-    pub fn on_reported_off(&mut self, cx: &Context, node: NodeId) {
-        self.reported_off.insert(node, cx.now.mono);
+    pub fn on_reported_off(&mut self, cx: &Context, node: NodeId, final_devices: Vec<String>) {
+        self.reported_off.insert(node, final_devices, cx.now.mono);
+    }
+
+    /// The ring has heard a node, so it is not off.
+    pub fn on_heard(&mut self, node: NodeId) {
+        self.reported_off.forget(node);
     }
 
     /// A node that was paused is excluded by its healthy peers, and must not fence them for that.
     pub fn on_silence(&mut self, cx: &Context, silence: Silence) {
+        if let Silence::Ended { node, .. } = silence {
+            return self.on_heard(node);
+        }
         let Silence::Paused { length, timeout, was_alone: false } = silence else { return };
 
         // The peers count the timeout from this node's last packet, which was sent some time before the pause. A pause
@@ -358,6 +433,7 @@ impl Fencing {
     /// The configuration has changed, which may have repaired a device.
     pub fn on_commit(&mut self, cx: &Context, watchdogs: &Watchdogs, out: &mut Outbox) {
         self.tasks.on_commit(cx, out);
+        self.reported_off.on_commit();
         for job in &mut self.jobs {
             job.retry_soon_if(cx.now.mono, |job| job.has_other_devices(cx, watchdogs));
         }
@@ -395,14 +471,10 @@ impl Fencing {
         }
         let Some(view) = cx.view() else { return };
 
-        self.jobs.clear();
-        for mut job in suspended {
-            if let Some(order) = self.orders.get(job.id)
-                && job.resume(view, order)
-            {
-                self.jobs.push(job);
-            }
-        }
+        self.jobs = suspended;
+        self.jobs.retain(|job| {
+            self.orders.get(job.id).is_some_and(|order| order.will_be_answered(view))
+        });
 
         self.runner(cx, watchdogs, out).adopt_orders();
     }
@@ -438,7 +510,7 @@ impl Fencing {
         job.is_planned = true;
         job.is_outdated |= is_outdated;
 
-        self.allow_time_to_return(cx, target, out);
+        self.allow_time_to_return(cx, target);
         self.run_jobs(cx, watchdogs, out);
     }
 
@@ -451,16 +523,10 @@ impl Fencing {
             .any(|order| order.is_superseded())
     }
 
-    /// Postpones the fencing of a node during its grace period, while this node waits to be admitted again, and after
-    /// repeated [late resets](late_resets).
-    fn allow_time_to_return(&mut self, cx: &Context, target: &str, out: &mut Outbox) {
+    /// Postpones the fencing of a node during its grace period, and while this node waits to be admitted again.
+    fn allow_time_to_return(&mut self, cx: &Context, target: &str) {
         let Some(node) = cx.node_named(target) else { return };
 
-        if let Some(until) = self.late_resets.awaited_until(cx, target)
-            && self.postpone(target, until)
-        {
-            log::log_wait_for_boot(cx, target, until, out);
-        }
         if let Some(grace) = &self.grace
             && grace.absent.contains(&node)
             && cx.now.mono < grace.until
@@ -472,17 +538,13 @@ impl Fencing {
         }
     }
 
-    /// Delays the jobs for a target that have not started and that no client has asked for. Returns whether there
-    /// are any.
-    fn postpone(&mut self, target: &str, until: Duration) -> bool {
-        let mut has_postponed = false;
+    /// Delays the jobs for a target that have not started and that no client has asked for.
+    fn postpone(&mut self, target: &str, until: Duration) {
         for job in &mut self.jobs {
             if job.target == target && job.state == State::Due && job.askers.is_empty() {
                 job.state = State::Waiting(until);
-                has_postponed = true;
             }
         }
-        has_postponed
     }
 
     /// The job that serves this purpose. It is created if there is none.
@@ -531,8 +593,8 @@ impl Fencing {
         watchdogs: &'a Watchdogs,
         out: &'a mut Outbox,
     ) -> Runner<'a> {
-        let Fencing { jobs, orders, answered, reported_off, late_resets, .. } = self;
-        Runner { jobs, orders, answered, reported_off, late_resets, cx, watchdogs, out }
+        let Fencing { jobs, orders, answered, reported_off, .. } = self;
+        Runner { jobs, orders, answered, reported_off, cx, watchdogs, out }
     }
 }
 

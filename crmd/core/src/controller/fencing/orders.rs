@@ -10,7 +10,12 @@
 //! that this boot has ended. It covers the order's boot, and also a later boot that began before the agent started. If
 //! the target has rejoined with a boot that may not be covered, the order is *superseded*.
 //!
-//! For example, A is ordered to reboot B, and B rejoins before the outcome arrives. B's `Hello` names its boot:
+//! Most devices switch the target off, and it *stays off* until the fencing is recorded. Their success covers every boot
+//! that has joined before the agent has ended. The doubts below remain for SBD, watchdogs, and devices that can only
+//! cycle the power.
+//!
+//! For example, A is ordered to reboot B with such a device, and
+//! B rejoins before the outcome arrives. B's `Hello` names its boot:
 //!
 //! | B's boot | Does a success cover it? | [`Return`] |
 //! | --- | --- | --- |
@@ -31,6 +36,7 @@ use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Fenced, Hello};
 use crm_rules::fencing::WATCHDOG;
 
+use super::proofs::Claim;
 use super::{SCHEDULER, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::roster::removed::find_node;
@@ -70,7 +76,7 @@ enum Return {
     Never,
     /// The target has joined, but has not reported its boot yet.
     Unidentified,
-    /// The target has joined with a boot that began before the agent started, so a success still ends that boot.
+    /// The target has joined with a boot that a success still ends.
     Covered,
     /// A success is not known to end the boot that has joined. Only [`Orders::note_outcome`] can revise this.
     Uncovered,
@@ -95,12 +101,15 @@ pub(super) struct Order {
     pub(super) purpose: String,
     pub(super) action: String,
     pub(super) device: String,
+    /// The devices of the same attempt that have succeeded before this one.
+    earlier_devices: Vec<String>,
     pub(super) executor: NodeId,
+    /// It is a real test, so the target's boot must end, whatever the device.
+    is_test: bool,
     pub(super) client: String,
     pub(super) outcome: Outcome,
     /// This member's agent has succeeded. `outcome` stays pending until the ring has delivered the report.
     has_succeeded_here: bool,
-    pub(super) delivered: Duration,
     /// When its delay ends.
     pub(super) begins: Duration,
     /// When the outcome is overdue.
@@ -155,9 +164,33 @@ impl Order {
         self.is_superseded() && !is_present(cx, &self.target) && !has_left
     }
 
-    /// Whether its device is the last one that cuts the power for a reboot, as opposed to SBD or a watchdog.
-    pub(super) fn completes_reboot(&self) -> bool {
-        self.purpose == "reboot" && self.completes_job && self.is_irreversible
+    /// The devices of its attempt, up to its own.
+    pub(super) fn devices(&self) -> Vec<String> {
+        self.earlier_devices.iter().chain([&self.device]).cloned().collect()
+    }
+
+    /// What the devices assert about a cluster node with this success; none if its next boot could not confirm that.
+    pub(super) fn claim(&self, cx: &Context, outcome: &FenceOutcome) -> Option<Claim> {
+        if !self.completes_job || self.purpose == "on" {
+            return None;
+        }
+
+        let node = cx.node_named(&self.target)?;
+        let boot = self.boot.clone()?;
+        // A boot that has joined before the device switched off was not caused by that device.
+        let has_rebooted_by_itself = outcome.stays_off && boot_of(cx, &self.target) != Some(&boot);
+        if has_rebooted_by_itself {
+            return None;
+        }
+
+        Some(Claim { node: node.0, boot, is_binding: outcome.ends_boot || self.is_test })
+    }
+
+    /// Whether its executor has been a member since the order, up to `view`, and has yet to report the outcome.
+    pub(super) fn will_be_answered(&self, view: &View) -> bool {
+        let has_stayed =
+            view.members.contains(&self.executor) && !view.joined.contains(&self.executor);
+        self.outcome == Outcome::Pending && has_stayed
     }
 
     fn is_running(&self, cx: &Context) -> bool {
@@ -240,8 +273,8 @@ pub(super) struct Orders(BTreeMap<u64, Order>);
 impl Orders {
     /// Tracks a delivered order, in place of any earlier order of its job.
     pub(super) fn add(&mut self, cx: &Context, order: &FenceOrder) {
-        // An order marked `spare` only powers the target on again at the end of a reboot. The order that has powered it
-        // off stays tracked, because that one is the proof.
+        // With `spare`, a coordinator of release 0.5 powers the target on again at the end of a reboot. The order that
+        // has powered it off stays tracked, because that one is the proof.
         if order.spare {
             return;
         }
@@ -254,6 +287,14 @@ impl Orders {
         let is_being_unfenced =
             self.0.values().any(|other| other.target == order.target && other.purpose == "on");
 
+        let previous_step = self.0.get(&order.job).filter(|previous| !previous.completes_job);
+        let earlier_devices = match previous_step {
+            Some(previous) if previous.outcome == Outcome::Succeeded => previous.devices(),
+            // The same device is tried from another member.
+            Some(previous) if previous.device == order.device => previous.earlier_devices.clone(),
+            _ => Vec::new(),
+        };
+
         let tracked = Order {
             id: format!("{}.{}.{}", ring.seq, ring.representative, order.job),
             target: order.target.clone(),
@@ -261,10 +302,11 @@ impl Orders {
             client: order.client.clone(),
             action: order.action.clone(),
             device: order.device.clone(),
+            earlier_devices,
             executor: NodeId(order.executor),
+            is_test: order.is_test,
             outcome: Outcome::Pending,
             has_succeeded_here: false,
-            delivered: cx.now.mono,
             begins: cx.now.mono + Duration::from_millis(order.delay_ms),
             deadline: cx.now.mono + time_allowed(order),
             boot: boot_of(cx, &order.target).map(str::to_string),
@@ -324,10 +366,13 @@ impl Orders {
 
         order.outcome = if outcome.success { Outcome::Succeeded } else { Outcome::Failed };
 
-        // The executor has found that the boot of the target's last join began before the agent; see `covered_join`.
+        // The executor has found that its agent has ended the boot of the target's last join; see `on_device_result`.
         let covers_last_join =
             order.join.is_some_and(|join| outcome.covers_join == Some(join.ring));
-        if outcome.success && covers_last_join && order.is_irreversible {
+        // A remote node is no member of the ring, so it cannot have held up this outcome while it booted again.
+        let covers_connection =
+            outcome.stays_off && order.has_returned() && cx.is_remote_node(&order.target);
+        if outcome.success && (covers_last_join || covers_connection) && order.is_irreversible {
             order.returned = Return::Covered;
         }
         outcome.success.then_some(order)
@@ -379,6 +424,11 @@ impl Orders {
 
     pub(super) fn is_withdrawn(&self, job: u64) -> bool {
         self.get(job).is_some_and(|order| order.is_withdrawn)
+    }
+
+    /// The ring in which the target of a job has last joined.
+    pub(super) fn last_join(&self, job: u64) -> Option<u64> {
+        Some(self.get(job)?.join?.ring)
     }
 
     /// The ring in which the target of a job has last joined, if that boot began before `agent_start`.

@@ -2,9 +2,10 @@
 //! serves to decide a race between running nodes.
 //!
 //! The reports come from the power status queries that [`suspicions`](crate::controller::suspicions) makes about a
-//! silent node. A report never replaces the fencing itself.
+//! silent node. The report of a BMC or a PDU is *final*: it is that device's confirmation (invariant R3), because its
+//! `off` would only repeat the query.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_messaging::group::NodeId;
@@ -14,24 +15,45 @@ use crate::controller::context::Context;
 /// How long a report counts. No machine boots and fences a peer in less time.
 const VALID_FOR: Duration = Duration::from_secs(10);
 
-/// The time at which each node was reported as off.
+#[derive(Clone, Debug)]
+struct Report {
+    at: Duration,
+    /// The IDs of the devices whose report is final.
+    final_devices: Vec<String>,
+}
+
+/// The last report about each node.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ReportedOff(BTreeMap<NodeId, Duration>);
+pub(super) struct ReportedOff(BTreeMap<NodeId, Report>);
 
 impl ReportedOff {
-    pub(super) fn insert(&mut self, node: NodeId, now: Duration) {
-        self.0.insert(node, now);
+    pub(super) fn insert(&mut self, node: NodeId, final_devices: Vec<String>, now: Duration) {
+        self.0.insert(node, Report { at: now, final_devices });
     }
 
-    /// Discards the reports about nodes that are members again.
-    pub(super) fn forget(&mut self, members: &BTreeSet<NodeId>) {
-        self.0.retain(|node, _| !members.contains(node));
+    /// Discards the report about a node that has been heard.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        self.0.remove(&node);
+    }
+
+    /// The devices may have been changed, so their reports confirm nothing any more.
+    pub(super) fn on_commit(&mut self) {
+        self.0.values_mut().for_each(|report| report.final_devices.clear());
     }
 
     /// Whether the node is absent, and has a report that is still valid.
     pub(super) fn contains(&self, cx: &Context, name: &str) -> bool {
-        let Some(node) = cx.node_named(name) else { return false };
-        let Some(&reported_at) = self.0.get(&node) else { return false };
-        !cx.is_member(node) && cx.now.mono < reported_at + VALID_FOR
+        self.valid_report(cx, name).is_some()
+    }
+
+    /// Whether that report is final, and comes from this device.
+    pub(super) fn is_confirmed_by(&self, cx: &Context, name: &str, device: &str) -> bool {
+        let report = self.valid_report(cx, name);
+        report.is_some_and(|report| report.final_devices.iter().any(|id| id == device))
+    }
+
+    fn valid_report(&self, cx: &Context, name: &str) -> Option<&Report> {
+        let node = cx.node_named(name).filter(|node| !cx.is_member(*node))?;
+        self.0.get(&node).filter(|report| cx.now.mono < report.at + VALID_FOR)
     }
 }

@@ -167,11 +167,10 @@ fn write_member(
     // A node is declared dead so that the ring does not wait for its failure timeout.
     let is_dead = match proof {
         Proof::Nothing => false,
-        Proof::OffAndAbsent => true,
+        // A target that has joined since the order does not know of it, but must still react to its own fencing.
+        Proof::OffAndAbsent | Proof::OffButUnnoticed => true,
         // The ring's member may be a later boot, which is alive. Only the boot that was fenced is dead.
-        Proof::OffButUnnoticed | Proof::WasOff => {
-            !fenced.returned && orders.is_same_incarnation(&name)
-        }
+        Proof::WasOff => !fenced.returned && orders.is_same_incarnation(&name),
     };
     Recorded::Node(FencedNode {
         host: Host::Member(node),

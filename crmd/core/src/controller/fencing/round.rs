@@ -1,7 +1,7 @@
 //! A round of a fencing job: which device is tried next, and from which member.
 //!
 //! A round has *attempts*, of which one has to succeed. An attempt has *steps*, each of which runs a device on one of
-//! that device's *executors*. All steps must succeed, except the optional ones, which power the target on again.
+//! that device's *executors*. All steps must succeed.
 //!
 //! The *first pass* tries each attempt in turn. After a slow failure, further tries of that attempt are postponed to a
 //! *second pass*, so that they do not delay the other attempts.
@@ -85,12 +85,7 @@ impl Round {
 
     /// Whether no later device of this attempt has to succeed.
     pub(super) fn is_last(&self) -> bool {
-        self.steps().iter().skip(self.cursor.step + 1).all(|step| step.optional)
-    }
-
-    /// Whether the current step only powers the target on again. The fencing has then succeeded, whatever its outcome.
-    pub(super) fn is_powering_on(&self) -> bool {
-        self.step().is_some_and(|step| step.optional)
+        self.cursor.step + 1 >= self.steps().len()
     }
 
     /// Whether every attempt has had its first try, so that only postponed tries are left.
@@ -98,18 +93,9 @@ impl Round {
         self.is_second_pass
     }
 
-    /// Begins the current step again, with those of its executors that are left.
-    pub(super) fn retain_executors(&mut self, stays: impl Fn(&NodeId) -> bool) {
-        let steps = self.attempts.get_mut(self.cursor.attempt);
-        if let Some(step) = steps.and_then(|steps| steps.get_mut(self.cursor.step)) {
-            step.device.executors.retain(stays);
-        }
-        self.cursor.executor = 0;
-    }
-
     /// Moves to the next step of the attempt. Returns false if there is none.
     pub(super) fn next_step(&mut self) -> bool {
-        let has_next = self.cursor.step + 1 < self.steps().len();
+        let has_next = !self.is_last();
         if has_next {
             self.cursor = Cursor { step: self.cursor.step + 1, executor: 0, ..self.cursor };
         }

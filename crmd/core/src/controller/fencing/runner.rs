@@ -30,10 +30,10 @@
 //!
 //! So `has_returned` means "has been back since the order", and `has_rejoined` adds "and is still here". A success
 //! after event 3 is recorded with `record.returned`, so that B does not count as down. After event 4 or 5, a success
-//! makes the job start over instead. If that repeats, B first gets [time to return](super::late_resets).
+//! makes the job start over instead.
 //!
-//! Not every return supersedes the order: B may turn out to have rejoined with a boot that the device still ends. See
-//! [`orders`](super::orders) for the cases.
+//! This concerns only a device after which B can boot again. Even then, B may turn out to have rejoined with a boot that
+//! the device still ends. See [`orders`](super::orders) for the cases.
 
 use crm_messaging::group::NodeId;
 use crm_messaging::invariant;
@@ -42,7 +42,6 @@ use crm_messaging::proto::peer::{FenceOutcome, Fenced};
 
 use super::Answered;
 use super::jobs::{Job, State};
-use super::late_resets::LateResets;
 use super::orders::{Order, Orders, Outcome};
 use super::power::ReportedOff;
 use super::round::Failure;
@@ -55,8 +54,7 @@ fn find_job(jobs: &mut [Job], id: u64) -> Option<&mut Job> {
     jobs.iter_mut().find(|job| job.id == id)
 }
 
-/// The record of a job that has succeeded. `order` is that of the last device that powered the target off, not of a
-/// device that powered it on again.
+/// The record of a job that has succeeded. `order` is that of its last device.
 fn success_record(cx: &Context, job: &Job, orders: &Orders, order: &Order) -> Fenced {
     let success = true;
     let mut record = job.record(cx, orders, success);
@@ -105,7 +103,6 @@ pub(super) struct Runner<'a> {
     pub(super) orders: &'a mut Orders,
     pub(super) answered: &'a mut Answered,
     pub(super) reported_off: &'a ReportedOff,
-    pub(super) late_resets: &'a LateResets,
     pub(super) cx: &'a Context,
     pub(super) watchdogs: &'a Watchdogs,
     pub(super) out: &'a mut Outbox,
@@ -150,7 +147,7 @@ impl Runner<'_> {
             let Some(order) = self.orders.get(id) else { continue };
             let has_succeeded = order.outcome == Outcome::Succeeded;
             // Plans and clients join the first job that serves them, so this one goes to the front.
-            self.jobs.insert(0, Job::adopt(cx, self.watchdogs, id, order));
+            self.jobs.insert(0, Job::adopt(id, order));
             if has_succeeded {
                 self.step_done(id);
             }
@@ -203,11 +200,6 @@ impl Runner<'_> {
             return self.remove(id, "a fencing order has ended without a result".into());
         }
 
-        if let Some(until) = self.late_resets.awaited_until(self.cx, &job.target) {
-            super::log::log_wait_for_boot(self.cx, &job.target, until, self.out);
-            return job.end_round(State::Waiting(until));
-        }
-
         job.end_round(State::Due);
         self.order_step(id);
     }
@@ -236,10 +228,10 @@ impl Runner<'_> {
         // `not_mine`: the device does not know the target.
         let is_skipped = outcome.not_mine && may_skip_device(job);
 
-        // `covers_join`: the target has rejoined, but with a boot that began before the agent started. The caller has
-        // already passed this outcome to `Orders::note_outcome`, which decides whether the order is still superseded.
-        // If it is not, this success satisfies a plan that needs that boot fenced.
-        let has_ended_latest_boot = outcome.covers_join.is_some()
+        // The target may have rejoined with a boot that the device has ended too. The caller has already passed this
+        // outcome to `Orders::note_outcome`, which decides whether the order is still superseded. If it is not, this
+        // success satisfies a plan that needs that boot fenced.
+        let has_ended_latest_boot = (outcome.stays_off || outcome.covers_join.is_some())
             && self.orders.get(id).is_some_and(|order| !order.is_superseded());
         if has_ended_latest_boot {
             job.is_outdated = false;
@@ -282,8 +274,7 @@ impl Runner<'_> {
         }
 
         if job.round.next_step() {
-            // Without quorum, a target may still be powered on again, but no further device may take it down.
-            if !job.round.is_powering_on() && !job.is_permitted(cx) {
+            if !job.is_permitted(cx) {
                 return self.abandon(id, "this partition has lost quorum".into());
             }
             return self.order_step(id);
@@ -302,13 +293,6 @@ impl Runner<'_> {
     /// Continues with the next executor or attempt, if the fencing is still needed.
     fn step_failed(&mut self, id: u64, error: String, failure: Failure) {
         let Some(job) = find_job(self.jobs, id) else { return };
-        // An optional step only powers the target on again. The fencing has succeeded without it.
-        if let Some(step) = job.round.step().filter(|step| step.optional) {
-            let text = format!("{} is off, but could not be powered on again: {error}", job.target);
-            self.out.log("fencing", &job.target, &step.device.id, text);
-            return self.step_done(id);
-        }
-
         if self.orders.has_rejoined(self.cx, id) {
             let reason =
                 format!("{error}; {} has rejoined, so this attempt is not repeated", job.target);

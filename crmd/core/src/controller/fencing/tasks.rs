@@ -18,7 +18,7 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::FenceOrder;
 use crm_rules::fencing::WATCHDOG;
 
-use super::devices::local_devices;
+use super::devices::{local_device, may_cut_power};
 use super::orders::Orders;
 use super::power::ReportedOff;
 use crate::controller::context::Context;
@@ -54,7 +54,7 @@ impl Task {
             job: run.job,
             device: run.device.clone(),
             target: run.target.clone(),
-            configured: configured_device(cx, &run.device),
+            configured: local_device(cx, &run.device),
             delayed_until: may_end_delay_early.then_some(starts_at),
             starts_at,
             is_canceled: false,
@@ -75,18 +75,19 @@ impl Task {
     }
 }
 
-/// How a device is configured for this member; none if this member may not run it.
-fn configured_device(cx: &Context, id: &str) -> Option<FenceDevice> {
-    local_devices(cx).into_iter().find(|device| device.id == id)
-}
-
 /// The tasks, oldest first. Runs that only power on or wait for a watchdog need no canceling, and are not listed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tasks(Vec<Task>);
 
 impl Tasks {
     /// An order has been delivered. It replaces any earlier one of its job, and the member that it names runs it.
-    pub(super) fn on_order(&mut self, cx: &Context, order: FenceOrder, out: &mut Outbox) {
+    pub(super) fn on_order(
+        &mut self,
+        cx: &Context,
+        order: FenceOrder,
+        reported_off: &ReportedOff,
+        out: &mut Outbox,
+    ) {
         for replaced in self.0.iter_mut().filter(|task| task.job == order.job) {
             replaced.cancel(out);
         }
@@ -96,6 +97,8 @@ impl Tasks {
 
         let run = FenceTask {
             job: order.job,
+            cuts_power: order.action != "on" && may_cut_power(cx, &order.device),
+            is_off: reported_off.is_confirmed_by(cx, &order.target, &order.device),
             device: order.device,
             kind: order.agent.map_or_else(String::new, |agent| agent.kind),
             params: order.params,
@@ -118,7 +121,7 @@ impl Tasks {
     /// Cancels the tasks whose device has been changed, so that it is ordered again with its new configuration.
     pub(super) fn on_commit(&mut self, cx: &Context, out: &mut Outbox) {
         for task in &mut self.0 {
-            if task.configured != configured_device(cx, &task.device) {
+            if task.configured != local_device(cx, &task.device) {
                 task.cancel(out);
             }
         }
@@ -161,7 +164,8 @@ impl Tasks {
 
                 let text = format!("{} is off, so the fencing delay ends early", task.target);
                 out.log("fencing", &task.target, &task.device, text);
-                out.push(Effect::EndFenceDelay(task.job));
+                let is_off = reported_off.is_confirmed_by(cx, &task.target, &task.device);
+                out.push(Effect::EndFenceDelay { job: task.job, is_off });
             }
         }
     }

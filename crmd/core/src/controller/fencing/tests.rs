@@ -182,7 +182,7 @@ fn a_success_counts_for_a_later_boot_only_if_that_began_before_the_agent() {
         pass(&mut cx, 2_000);
         rejoin(&cx, &mut fencing, hello(boot, true).map(|it| Hello { uptime_ms, ..it }));
         let (watchdogs, FenceOrder { job, device, .. }) = (Watchdogs::default(), order);
-        let done = FenceVerdict::Done;
+        let done = FenceVerdict::Done(crm_lrm::fencing::Switching::Reset);
         let sent =
             output(|out| fencing.on_device_result(&cx, &watchdogs, job, device, done, out)).sent();
         let [Body::FenceOutcome(outcome)] = &sent[..] else { panic!("{sent:?}") };

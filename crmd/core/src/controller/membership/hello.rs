@@ -36,6 +36,8 @@ pub struct Introduction {
     pub activity: Activity,
     /// The nodes against which this member is running a fence agent, or whose fencing it has yet to report.
     pub fence_targets: Vec<NodeId>,
+    /// Which fence devices are proved or disproved.
+    pub fence_proofs: String,
 }
 
 /// Whether the transient attributes of a node may be part of a `Hello`, which is never sent in parts. Larger ones
@@ -96,6 +98,7 @@ pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
         uptime_ms: uptime_ms(cx),
         activity: Some(activity_to_wire(introduction.activity)),
         fence_targets: introduction.fence_targets.iter().map(|node| node.0).collect(),
+        fence_proofs: introduction.fence_proofs,
     }
 }
 

@@ -200,6 +200,7 @@ impl Requests {
             device_timeout_ms: request.device_timeout_ms,
             automatic_devices: request.automatic_devices,
             on_target_devices: request.on_target_devices,
+            is_test: request.is_test,
         };
         self.ask(client, ask::What::Fence(fence), out);
     }

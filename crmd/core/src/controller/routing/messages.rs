@@ -70,6 +70,7 @@ impl Controller {
             Body::Secret(secret) => {
                 self.secrets.on_change(cx, from, &secret, out);
                 self.fencing.on_secret_changed(cx, &secret.resource);
+                self.suspicions.on_secret_changed(cx, &secret.resource);
             }
             Body::Order(order) => operations::on_order(&mut cx.status(), from, order, out),
             Body::Result(result) => self.on_operation_result(from, result),
@@ -85,13 +86,18 @@ impl Controller {
             Body::Forget(forget) => self.on_resource_cleanup(from, forget),
             Body::Failure(failure) => operations::on_failure(&mut cx.status(), from, &failure, out),
             // The executing member refuses a device that is known to control the wrong machine.
-            Body::FenceOrder(order) => match self.suspicions.refusal(cx, &order) {
-                Some(reason) => self.fencing.refuse_order(cx, from, &order, reason, out),
-                None => self.fencing.on_order(cx, from, order, out),
-            },
+            Body::FenceOrder(order) => {
+                let refusal = self.fencing.refusal(cx, &order);
+                match refusal.or_else(|| self.suspicions.refusal(cx, &order)) {
+                    Some(reason) => self.fencing.refuse_order(cx, from, &order, reason, out),
+                    None => self.fencing.on_order(cx, from, order, out),
+                }
+            }
             Body::FenceOutcome(outcome) => {
-                if let Some(target) = self.fencing.tried_target(cx, &outcome) {
-                    self.suspicions.on_fencing(cx, from, target, &outcome, out);
+                if from == cx.local()
+                    && let Some(target) = self.fencing.failed_target(cx, &outcome)
+                {
+                    self.suspicions.on_failed_fencing(cx, target, &outcome);
                 }
                 self.fencing.on_outcome(cx, &self.watchdogs, from, &outcome, out)
             }
@@ -272,6 +278,7 @@ impl Controller {
         fencing::declare_dead(target, out);
 
         // If the target is this node, its daemon exits, so this comes after the log entry and the replies.
+        self.fencing.on_fenced(cx, target, out);
         self.lifecycle.on_fenced(cx, target, out);
     }
 

@@ -59,10 +59,12 @@ impl DeviceUse {
         let Some(last) = self.last_queries.get_mut(device) else { return };
         let LastQuery::Running { since } = *last else { return };
 
-        *last = match status {
-            PowerStatus::TimedOut(_) => LastQuery::Killed { at: now },
-            _ => LastQuery::Answered { at: now, took: now.saturating_sub(since) },
-        };
+        match status {
+            PowerStatus::TimedOut(_) => *last = LastQuery::Killed { at: now },
+            // The time that a failure has taken says nothing about the speed of an answer.
+            PowerStatus::Failed(_) => _ = self.last_queries.remove(device),
+            _ => *last = LastQuery::Answered { at: now, took: now.saturating_sub(since) },
+        }
     }
 }
 

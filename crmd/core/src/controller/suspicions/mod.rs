@@ -1,27 +1,25 @@
 //! Tracks silent members (*suspects*), and looks for proof that a suspect or an absent node is powered off.
 //!
-//! The ring delivers no messages while a member is silent, so every member decides here by itself. Proof only ends the
-//! ring's wait for the failure timeout. The node is then lost like any other, and its resources are recovered only
-//! after it has been fenced (invariant R2: nothing starts elsewhere while it may still run on a lost node).
+//! The ring delivers no messages while a member is silent, so every member decides here by itself. Proof ends the ring's
+//! wait for the failure timeout. The node is then lost like any other, and its resources are recovered only after its
+//! fencing has been recorded (invariant R2: nothing starts elsewhere while it may still run on a lost node).
 //!
 //! [`searches`] queries the fence devices for proof. [`sightings`] checks beforehand which devices can be believed.
 
 mod devices;
-mod failed_fencings;
 mod queries;
 mod records;
 mod refusals;
 mod searches;
-mod selection;
 mod sightings;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
 use crm_api::proto::NodeSuspicions;
-use crm_lrm::{FenceDevice, PowerStatus};
+use crm_lrm::PowerStatus;
 use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome};
 
@@ -29,11 +27,10 @@ use super::Effect;
 use super::context::Context;
 use super::outbox::Outbox;
 use devices::DeviceUse;
-pub use failed_fencings::FailedFencings;
 use records::Record;
-use searches::{Searches, Wait};
+use searches::{Proof, Searches, Wait};
 use sightings::Sightings;
-pub use sightings::{Sighting, called_off, not_switched, refused};
+pub use sightings::{Sighting, called_off, refused};
 
 #[derive(Clone, Debug)]
 struct Suspect {
@@ -48,8 +45,6 @@ pub struct Suspicions {
     searches: Searches,
     sightings: Sightings,
     devices: DeviceUse,
-    /// The devices that have failed their last query since a node was last suspected.
-    silent_devices: BTreeSet<String>,
     /// When this node's last pause beyond the failure timeout has ended.
     long_pause_ended: Option<Duration>,
     records: BTreeMap<NodeId, Record>,
@@ -67,32 +62,14 @@ impl Suspicions {
         self.sightings.report(cx)
     }
 
-    /// Restores the record that an earlier daemon has kept.
-    pub fn restore(&mut self, failed_fencings: FailedFencings) {
-        self.sightings.restore(failed_fencings);
+    /// A device that this member has run has failed to fence `node`.
+    pub fn on_failed_fencing(&mut self, cx: &Context, node: NodeId, outcome: &FenceOutcome) {
+        self.sightings.on_failed_fencing(cx, node, &outcome.device, &outcome.message);
     }
 
-    /// The devices that have failed to fence a node, although this member has not found them unreachable.
-    pub fn unswitched(&self, cx: &Context, node: NodeId) -> Vec<FenceDevice> {
-        self.sightings.unswitched(cx, node)
-    }
-
-    /// A device that the member `from` has run has fenced `node`, or has failed to.
-    pub fn on_fencing(
-        &mut self,
-        cx: &Context,
-        from: NodeId,
-        node: NodeId,
-        outcome: &FenceOutcome,
-        out: &mut Outbox,
-    ) {
-        let FenceOutcome { device, message, .. } = outcome;
-        if outcome.success {
-            self.sightings.on_fenced(node, device, out);
-        } else if from == cx.local() {
-            let may_be_reachable = !self.silent_devices.contains(device);
-            self.sightings.on_failed_fencing(cx, node, device, message, may_be_reachable, out);
-        }
+    /// A secret of `resource` has changed. If that is a device, it is checked again.
+    pub fn on_secret_changed(&mut self, cx: &Context, resource: &str) {
+        self.sightings.check_again(cx, resource);
     }
 
     /// Schedules an early check of all devices.
@@ -150,7 +127,6 @@ impl Suspicions {
             Silence::Began { node, length, timeout } => {
                 let expires_at = now + timeout.saturating_sub(length);
                 self.searches.discard(node);
-                self.silent_devices.clear();
                 self.suspects.insert(node, Suspect { expires_at });
                 self.records.entry(node).or_default().count_suspicion();
 
@@ -273,7 +249,7 @@ impl Suspicions {
         }
     }
 
-    /// Handles the answer of a device. Returns the queried node if it is thereby proven to be off.
+    /// Handles the answer of a device. Returns the proof if the queried node is thereby known to be off.
     pub fn on_status(
         &mut self,
         cx: &Context,
@@ -281,13 +257,9 @@ impl Suspicions {
         device: &str,
         status: PowerStatus,
         out: &mut Outbox,
-    ) -> Option<NodeId> {
+    ) -> Option<Proof> {
         self.devices.end(device, &status, cx.now.mono);
         self.searches.resume_idle(cx.now.mono);
-
-        if matches!(status, PowerStatus::On | PowerStatus::Off) {
-            self.silent_devices.remove(device);
-        }
 
         if round == sightings::ROUND {
             let is_heard = |node| cx.is_member(node) && !self.suspects.contains_key(&node);
@@ -295,15 +267,11 @@ impl Suspicions {
             return None;
         }
 
-        if matches!(status, PowerStatus::Failed(_) | PowerStatus::TimedOut(_)) {
-            self.silent_devices.insert(device.into());
-        }
-
         let proof = self.searches.on_status(cx, round, device, status, out)?;
         if matches!(proof.wait, Some(Wait::Timeout(_))) {
             out.push(Effect::PresumeDead(proof.node));
         }
-        Some(proof.node)
+        Some(proof)
     }
 
     /// What this member has observed of every node, for clients.

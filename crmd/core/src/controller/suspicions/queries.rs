@@ -16,8 +16,8 @@ const REPEAT_BURST: u32 = 2;
 #[derive(Clone, Debug)]
 pub(super) struct Round {
     pub(super) id: u64,
-    /// The device IDs of each fencing level that can provide proof, because "off" is believed from all its devices.
-    levels: Vec<Vec<String>>,
+    /// The devices of each fencing level that can provide proof, because "off" is believed from all its devices.
+    levels: Vec<Vec<FenceDevice>>,
     /// The answer of every queried device, also of those in other levels; none while its query is running.
     answers: BTreeMap<String, Option<PowerStatus>>,
 }
@@ -28,10 +28,7 @@ impl Round {
         levels: &[Vec<FenceDevice>],
         is_believed: impl Fn(&FenceDevice) -> bool,
     ) -> Round {
-        let believed_levels = levels
-            .iter()
-            .filter(|level| level.iter().all(&is_believed))
-            .map(|level| level.iter().map(|device| device.id.clone()).collect());
+        let believed_levels = levels.iter().filter(|level| level.iter().all(&is_believed)).cloned();
 
         Round {
             id,
@@ -56,19 +53,20 @@ impl Round {
     ///
     /// The whole level is needed, because one outlet proves nothing about a machine with two power supplies. There is
     /// no proof while any other device reports "on", because a virtual machine may have migrated to another host.
-    pub(super) fn proof(&self) -> Option<&[String]> {
+    pub(super) fn proof(&self) -> Option<&[FenceDevice]> {
         let is_contradicted = self.answers.values().any(|answer| *answer == Some(PowerStatus::On));
         if !self.is_complete() || is_contradicted {
             return None;
         }
 
-        let is_off = |device: &String| self.has_answered(device, &PowerStatus::Off);
+        let is_off = |device: &FenceDevice| self.has_answered(&device.id, &PowerStatus::Off);
         self.levels.iter().map(Vec::as_slice).find(|level| level.iter().all(is_off))
     }
 
     /// Whether no level can ever provide proof, and no query is running.
     pub(super) fn is_unsupported(&self) -> bool {
-        let lacks_status = |device: &String| self.has_answered(device, &PowerStatus::Unsupported);
+        let lacks_status =
+            |device: &FenceDevice| self.has_answered(&device.id, &PowerStatus::Unsupported);
         self.is_complete() && self.levels.iter().all(|level| level.iter().any(lacks_status))
     }
 

@@ -4,25 +4,29 @@
 //! daemon, after which the target may be offline, so that the check cannot be repeated. Its value is a digest of the
 //! parameters that select the machine, so correcting one of them ends the refusal.
 
+use crm_core::agents::{Facts, Fencing};
 use crm_core::model::status;
 use crm_lrm::FenceDevice;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::AttributeChange;
 use crm_messaging::proto::peer::envelope::Body;
 
-use super::selection;
 use crate::controller::context::Context;
+use crate::controller::fencing::selection;
 use crate::controller::outbox::Outbox;
 
 /// Whether the device, with its current parameters, is known to control another machine than the node.
 pub(super) fn applies(cx: &Context, node: NodeId, device: &FenceDevice) -> bool {
-    recorded_digest(cx, node, device).is_some_and(|digest| digest == selection::digest(device))
+    recorded_digest(cx, node, device).is_some_and(|recorded| recorded == digest(cx, node, device))
 }
 
 /// Records a refusal, because the device has reported the node as off while the node was running.
 pub(super) fn add(cx: &Context, node: NodeId, device: &FenceDevice, out: &mut Outbox) {
-    if !selection::is_simulated(device) && !applies(cx, node, device) {
-        store(cx, node, device, Some(selection::digest(device)), out);
+    // Such a device controls no machine at all, and is reported as simulated.
+    let is_simulated =
+        Facts::of_fence_agent(&device.agent.kind).fencing() == Some(Fencing::Simulated);
+    if !is_simulated && !applies(cx, node, device) {
+        store(cx, node, device, Some(digest(cx, node, device)), out);
     }
 }
 
@@ -31,6 +35,10 @@ pub(super) fn remove(cx: &Context, node: NodeId, device: &FenceDevice, out: &mut
     if recorded_digest(cx, node, device).is_some() {
         store(cx, node, device, None, out);
     }
+}
+
+fn digest(cx: &Context, node: NodeId, device: &FenceDevice) -> String {
+    selection::digest(&device.agent.kind, &device.params, &cx.name_of(node))
 }
 
 fn attribute_name(node: NodeId, device: &FenceDevice) -> String {

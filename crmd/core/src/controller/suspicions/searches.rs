@@ -57,11 +57,14 @@ impl Wait {
         match self {
             Wait::Delay(_) => true,
             Wait::Timeout(_) => {
-                Facts::of_fence_agent(&device.agent.kind).switches_physical_power()
-                    || declares_status_query(&device.params)
+                switches_physical_power(device) || declares_status_query(&device.params)
             }
         }
     }
+}
+
+fn switches_physical_power(device: &FenceDevice) -> bool {
+    Facts::of_fence_agent(&device.agent.kind).switches_physical_power()
 }
 
 #[derive(Clone, Debug)]
@@ -106,8 +109,10 @@ impl Search {
 
 /// Devices have reported a node as off.
 #[derive(Debug)]
-pub(super) struct Proof {
-    pub(super) node: NodeId,
+pub struct Proof {
+    pub node: NodeId,
+    /// The IDs of those devices, if all are BMCs or PDUs, whose report confirms the fencing too.
+    pub final_devices: Vec<String>,
     pub(super) wait: Option<Wait>,
 }
 
@@ -259,14 +264,21 @@ impl Searches {
         };
 
         if is_for_timeout {
-            let devices = proving_devices.join(" and ");
+            let ids: Vec<&str> = proving_devices.iter().map(|device| device.id.as_str()).collect();
+            let devices = ids.join(" and ");
             let text = format!(
                 "{name} is off according to {devices}, so the failure timeout is not awaited"
             );
             out.record(device_event(Code::PowerOff, &name, device, text));
         }
+
+        let final_devices = if proving_devices.iter().all(switches_physical_power) {
+            proving_devices.iter().map(|device| device.id.clone()).collect()
+        } else {
+            Vec::new()
+        };
         search.phase = Phase::Proven;
-        Some(Proof { node, wait: search.wait })
+        Some(Proof { node, final_devices, wait: search.wait })
     }
 }
 

@@ -13,7 +13,6 @@ use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::{NodeId, RingId, View};
 
 use super::devices::DeviceUse;
-use super::failed_fencings::FailedFencings;
 use super::refusals;
 use crate::controller::cib::replica::Chain;
 use crate::controller::context::Context;
@@ -29,7 +28,7 @@ const SETTLING: Duration = Duration::from_secs(1);
 const STAGGER: Duration = Duration::from_millis(300);
 /// The wait after an "on". Management controllers are slow, and lock an account after too many failed logins.
 const INTERVAL: Duration = Duration::from_secs(3600);
-/// The waits after consecutive failures. The last one is repeated, and its failure is reported.
+/// The waits after consecutive failures. The last one is repeated.
 const RETRIES: [Duration; 3] =
     [Duration::from_secs(5), Duration::from_secs(60), Duration::from_secs(600)];
 
@@ -42,8 +41,6 @@ pub struct Sighting {
     pub target: String,
     /// Why the device cannot be relied on to fence it; none if it has answered "on".
     pub defect: Option<String>,
-    /// The defect is that it has failed to fence the member although it may have been reachable.
-    pub is_unswitched: bool,
     /// The time of the answer.
     pub at: Duration,
 }
@@ -56,10 +53,8 @@ struct Outlet {
     has_seen_on: bool,
     /// When the device began to answer "off" although the node is a member.
     off_since: Option<Duration>,
-    /// The device has failed to fence the node, and has not been queried about it since.
-    is_failure_unexplained: bool,
-    /// The error of its last failed fencing, unless the daemon has restarted since.
-    fencing_error: Option<String>,
+    /// The device has answered with its present parameters and secrets, so a failure may be a passing one.
+    has_answered: bool,
     /// A fencing waits for the next answer.
     is_urgent: bool,
     /// The number of failed checks since the last "on", up to the length of [`RETRIES`].
@@ -73,7 +68,6 @@ struct Outlet {
 pub(super) struct Sightings {
     /// By node and device.
     outlets: BTreeMap<(NodeId, String), Outlet>,
-    failed_fencings: FailedFencings,
     /// The node about which each device is being asked.
     running: BTreeMap<String, NodeId>,
     /// The configuration and the ring that were last seen. A change of either schedules a rebuild of `outlets`.
@@ -116,24 +110,16 @@ impl Sightings {
     /// The sightings of the current members.
     pub(super) fn report(&self, cx: &Context) -> Vec<Sighting> {
         let of_members = self.outlets.iter().filter(|((node, _), _)| cx.is_member(*node));
-        of_members
-            .filter_map(|((node, _), outlet)| outlet.sighting(cx, *node, &self.failed_fencings))
-            .collect()
+        of_members.filter_map(|(_, outlet)| outlet.last.clone()).collect()
     }
 
-    pub(super) fn restore(&mut self, failed_fencings: FailedFencings) {
-        self.failed_fencings = failed_fencings;
-    }
-
-    pub(super) fn unswitched(&self, cx: &Context, node: NodeId) -> Vec<FenceDevice> {
-        let devices = power_devices(cx, &cx.name_of(node)).into_iter();
-        devices.filter(|device| self.failed_fencings.contains(node, device)).collect()
-    }
-
-    /// A device has fenced `node`, from any member.
-    pub(super) fn on_fenced(&mut self, node: NodeId, device: &str, out: &mut Outbox) {
-        if self.failed_fencings.remove(node, device) {
-            out.push(Effect::KeepFailedFencings(self.failed_fencings.clone()));
+    /// Schedules a query of a device whose secret has changed, for when that secret is on the disk.
+    pub(super) fn check_again(&mut self, cx: &Context, device: &str) {
+        for outlet in self.outlets.values_mut().filter(|outlet| outlet.device.id == device) {
+            outlet.has_answered = false;
+            outlet.failures = 0;
+            // This also discards the answer to a running query, which may have used the old secret.
+            outlet.due = Some(cx.now.mono + SETTLING + offset(cx));
         }
     }
 
@@ -146,16 +132,12 @@ impl Sightings {
     }
 
     /// A device that has failed to fence `node` is defective until it answers "on". It is asked when the node is back.
-    /// If it `may_be_reachable` already, an answer proves nothing, and only a fencing ends the defect. The same holds if
-    /// its agent has no status action.
     pub(super) fn on_failed_fencing(
         &mut self,
         cx: &Context,
         node: NodeId,
         device: &str,
         reason: &str,
-        may_be_reachable: bool,
-        out: &mut Outbox,
     ) {
         let Some(outlet) = self.outlets.get_mut(&(node, device.to_string())) else { return };
         // An urgent or running query has its own reason, and its answer follows.
@@ -164,11 +146,6 @@ impl Sightings {
             return;
         }
 
-        if may_be_reachable && self.failed_fencings.add(node, &outlet.device) {
-            out.push(Effect::KeepFailedFencings(self.failed_fencings.clone()));
-        }
-        outlet.fencing_error = Some(reason.into());
-
         let has_status_action = outlet.due.is_some();
         if !has_status_action {
             return;
@@ -176,15 +153,8 @@ impl Sightings {
 
         let target = cx.name_of(node);
         let defect = Some(format!("it could not fence {target}: {reason}"));
-        outlet.last = Some(Sighting {
-            device: device.into(),
-            target,
-            defect,
-            is_unswitched: false,
-            at: cx.now.mono,
-        });
+        outlet.last = Some(Sighting { device: device.into(), target, defect, at: cx.now.mono });
         outlet.due = Some(cx.now.mono);
-        outlet.is_failure_unexplained = true;
     }
 
     /// Forgets each "off" that may have been correct, because its node is absent from `view` or may have rebooted.
@@ -305,7 +275,6 @@ impl Sightings {
                 device: device.into(),
                 target: target.clone(),
                 defect,
-                is_unswitched: false,
                 at: cx.now.mono,
             })
         };
@@ -314,7 +283,7 @@ impl Sightings {
             PowerStatus::Unsupported => return,
             PowerStatus::On => {
                 outlet.has_seen_on = true;
-                outlet.is_failure_unexplained = false;
+                outlet.has_answered = true;
                 outlet.off_since = None;
                 refusals::remove(cx, node, &outlet.device, out);
                 outlet.failures = 0;
@@ -336,13 +305,10 @@ impl Sightings {
                 outlet.count_failure().max(self.failure_timeout + 2 * SETTLING)
             }
             PowerStatus::Failed(reason) | PowerStatus::TimedOut(reason) => {
-                // This explains a fencing that has just failed, so the next answer ends both defects.
-                let explains_fencing = std::mem::take(&mut outlet.is_failure_unexplained);
-                if explains_fencing && self.failed_fencings.remove(node, device) {
-                    out.push(Effect::KeepFailedFencings(self.failed_fencings.clone()));
-                }
                 let pause = outlet.count_failure();
-                if outlet.failures >= RETRIES.len() {
+                // Even after a change, one failure may only mean that another member has had the device's session.
+                let tolerated = if outlet.has_answered { RETRIES.len() - 1 } else { 1 };
+                if outlet.failures > tolerated {
                     outlet.last = sighting(Some(reason));
                 }
                 pause
@@ -358,8 +324,7 @@ impl Outlet {
             device,
             has_seen_on: false,
             off_since: None,
-            is_failure_unexplained: false,
-            fencing_error: None,
+            has_answered: false,
             is_urgent: false,
             failures: 0,
             due: Some(now),
@@ -375,24 +340,6 @@ impl Outlet {
         }
     }
 
-    /// The last answer, unless that is an "on" from a device that does not switch. This defect is always current.
-    fn sighting(&self, cx: &Context, node: NodeId, failed: &FailedFencings) -> Option<Sighting> {
-        if !failed.contains(node, &self.device) {
-            return self.last.clone();
-        }
-
-        let target = cx.name_of(node);
-        let error = self.fencing_error.as_ref().map(|error| format!(". The error was: {error}"));
-        let defect = Some(not_switched(&target) + &error.unwrap_or_default());
-        Some(Sighting {
-            device: self.device.id.clone(),
-            target,
-            defect,
-            is_unswitched: true,
-            at: cx.now.mono,
-        })
-    }
-
     /// Returns the wait before the next query.
     fn count_failure(&mut self) -> Duration {
         self.failures = (self.failures + 1).min(RETRIES.len());
@@ -404,13 +351,6 @@ impl Outlet {
 pub fn refused(cx: &Context, node: NodeId) -> impl Iterator<Item = FenceDevice> {
     let devices = power_devices(cx, &cx.name_of(node)).into_iter();
     devices.filter(move |device| refusals::applies(cx, node, device))
-}
-
-/// Why a device that has failed to fence a node does not count as able to fence it.
-pub fn not_switched(node: &str) -> String {
-    format!(
-        "it has failed to fence {node}, and only 'crm cluster fence-test --for-real {node}' can prove its repair"
-    )
 }
 
 /// Why a device that answers "off" for a running node does not count as able to fence it.

@@ -170,7 +170,7 @@ fn off_from_a_hypervisor_ends_a_fencing_delay() {
     let out = &mut Outbox::default();
     let proven_off = bench.suspicions.on_status(&bench.cx, round, "a", PowerStatus::Off, out);
 
-    assert_eq!(proven_off, Some(N3));
+    assert_eq!(proven_off.map(|proof| proof.node), Some(N3));
 }
 
 #[test]
@@ -298,7 +298,8 @@ fn a_view_leaves_the_queries_running_and_names_when_the_timeout_would_have_expir
     assert_eq!(bench.suspicions.begin_view(&bench.cx, &view(2, 2)), [(N3, began + MS(2800))]);
     assert!(bench.pass(0).is_empty());
     let (round, out) = (queries[0].round, &mut Outbox::default());
-    assert_eq!(bench.suspicions.on_status(&bench.cx, round, "a", PowerStatus::Off, out), Some(N3));
+    let proof = bench.suspicions.on_status(&bench.cx, round, "a", PowerStatus::Off, out).unwrap();
+    assert_eq!(proof.node, N3);
 }
 
 #[test]

@@ -158,11 +158,11 @@ impl Model for Pair {
         steps.extend(self.has_lost_witness.then_some(Step::WitnessReturns));
         for node in NODES {
             let Some(process) = &self.host(node).process else {
-                steps.push(if self.host(node).is_on {
-                    Step::Start(node)
-                } else {
-                    Step::PowerOn(node)
-                });
+                if self.host(node).is_on {
+                    steps.push(Step::Start(node));
+                } else if !self.is_held_off(node) {
+                    steps.push(Step::PowerOn(node));
+                }
                 continue;
             };
             let needs_operator = process.daemon.summary().advises_clearstate && process.is_alone();

@@ -17,14 +17,20 @@ pub struct Model {
     pub dark: Ms,
     /// From the last switching to the agent's exit.
     pub confirmation: Ms,
+    /// It reboots only in one request, as with `method=cycle`.
+    pub cycles: bool,
 }
 
 impl Model {
     /// It can confirm before the ring has missed its target.
-    pub const HYPERVISOR: Model = Model { login: 20, dark: 100, confirmation: 50 };
-    pub const IPMI: Model = Model { login: 500, dark: 2_000, confirmation: 2_000 };
+    pub const HYPERVISOR: Model = Model { login: 20, dark: 100, confirmation: 50, cycles: false };
+    pub const IPMI: Model = Model { login: 500, dark: 2_000, confirmation: 2_000, cycles: false };
     /// With `power_wait=4`.
-    pub const SLOW_IPMI: Model = Model { login: 1_000, dark: 4_000, confirmation: 2_500 };
+    pub const SLOW_IPMI: Model =
+        Model { login: 1_000, dark: 4_000, confirmation: 2_500, cycles: false };
+    pub const CYCLING: Model = Model { cycles: true, ..Model::IPMI };
+    /// A host can boot and join while its agent logs in.
+    pub const SLOW_LOGIN: Model = Model { login: 9_000, ..Model::IPMI };
 
     /// The step of an action that follows `done`, or the login, and the time until it.
     pub fn next(&self, action: &str, done: Option<Step>) -> (Ms, Step) {

@@ -34,6 +34,13 @@ impl World {
         id
     }
 
+    /// A client of `node` tests the fencing of `target`. It judges the answer by the target's next boot.
+    pub fn request_fencing_test(&mut self, node: NodeId, target: NodeId) -> u64 {
+        let request =
+            proto::FenceRequest { node: World::name(target), is_test: true, ..Default::default() };
+        self.request(node, Request::Fence(request))
+    }
+
     /// A client of `node` grants or revokes a ticket.
     pub fn set_ticket(&mut self, node: NodeId, ticket: &str, granted: bool) -> u64 {
         let set = [("granted".to_string(), granted.to_string())].into();

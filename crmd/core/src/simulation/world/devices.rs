@@ -11,7 +11,7 @@ impl World {
             // Time has passed, and nothing else has been done.
             self.fencings += u64::from(self.self_fencing.watchdogs);
             let (job, device) = (task.job, task.device.clone());
-            return self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
+            return self.feed(node, Input::FenceDone { job, device, verdict: DONE });
         }
         if self.fence_host(node, task) {
             return;
@@ -31,7 +31,8 @@ impl World {
         }
         if self.lies {
             let (job, device) = (task.job, task.device.clone());
-            return self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
+            let verdict = FenceVerdict::Done(crm_lrm::fencing::Switching::Reset);
+            return self.feed(node, Input::FenceDone { job, device, verdict });
         }
         let works = self.fencing_works && !broken && !self.isolated.contains(&node);
         if let Some(model) = self.bmc().filter(|_| works) {
@@ -48,7 +49,7 @@ impl World {
             if task.action == "on" {
                 self.unfenced.push((task.device.clone(), node, target));
                 let (job, device) = (task.job, task.device.clone());
-                let verdict = FenceVerdict::Done;
+                let verdict = DONE;
                 return self.feed(node, Input::FenceDone { job, device, verdict });
             }
             self.fenced.insert(target);
@@ -58,15 +59,14 @@ impl World {
                 self.isolated.insert(target);
                 self.connect();
                 let (job, device) = (task.job, task.device.clone());
-                return self
-                    .feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
+                return self.feed(node, Input::FenceDone { job, device, verdict: DONE });
             }
             if self.missed_after > 0 {
                 self.lose_power(target);
                 self.nodes.remove(&target);
                 self.schedule_at(node, self.missed_after, Later::Missed(target));
                 let (job, device) = (task.job, task.device.clone());
-                let verdict = FenceVerdict::Done;
+                let verdict = DONE;
                 return self.feed(node, Input::FenceDone { job, device, verdict });
             }
             if self.stands_still {
@@ -83,7 +83,7 @@ impl World {
                 );
                 return;
             }
-            FenceVerdict::Done
+            DONE
         } else {
             FenceVerdict::Failed("the device is broken".into())
         };
@@ -102,13 +102,16 @@ impl World {
         }
     }
 
-    pub(super) fn end_fence_delay(&mut self, node: NodeId, job: u64) {
+    pub(super) fn end_fence_delay(&mut self, node: NodeId, job: u64, is_off: bool) {
         let now = self.now;
         let Some(later) = self.nodes.get_mut(&node).map(|n| &mut n.later) else { return };
         let is_waiting = |_: &_, what: &mut Later| matches!(what, Later::Fenced(task, starts) if task.job == job && now < *starts);
         let ended: Vec<_> = later.extract_if(.., is_waiting).collect();
         for ((at, _), what) in ended {
-            if let Later::Fenced(task, starts) = what {
+            let Later::Fenced(task, starts) = what else { continue };
+            if is_off && self.can_confirm_by_status() {
+                self.confirm_by_status(node, task);
+            } else {
                 self.schedule_at(node, at - starts, Later::Fenced(task, now));
             }
         }
@@ -119,7 +122,7 @@ impl World {
         self.lose_power(target);
         self.nodes.remove(&target);
         let (job, device) = (task.job, task.device.clone());
-        self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
+        self.feed(node, Input::FenceDone { job, device, verdict: DONE });
         for _ in 0..self.nodes[&node].unsent.len() {
             self.order_one(node);
         }

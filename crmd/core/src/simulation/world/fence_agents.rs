@@ -1,7 +1,12 @@
 //! The fence agent for [`Bmcs`](super::bmcs::Bmcs). It ends with its daemon, which can leave a host off and a session open.
 
+use crm_lrm::fencing::Switching;
+
 use super::bmcs::{Model, Session, Step};
 use super::*;
+
+/// How old a report that a node is off may be when it confirms a fencing.
+const REPORT_VALID_FOR: Ms = 10_000;
 
 /// An agent that has logged in.
 #[derive(Debug)]
@@ -10,6 +15,7 @@ pub struct FenceAgent {
     model: Model,
     session: Session,
     next: Step,
+    switching: Switching,
 }
 
 impl World {
@@ -18,15 +24,47 @@ impl World {
         self.surroundings.bmc.filter(|_| !self.is_fabric && !self.self_fencing.sbd)
     }
 
-    pub(super) fn start_fence_agent(&mut self, node: NodeId, task: FenceTask, model: Model) {
+    pub(super) fn start_fence_agent(&mut self, node: NodeId, mut task: FenceTask, model: Model) {
         let Some(session) = self.power.bmcs.log_in(&task.target, self.now) else {
             self.seen.note("BMC without a free session");
             let verdict = FenceVerdict::Failed("the device has no free session".into());
             return self
                 .feed(node, Input::FenceDone { job: task.job, device: task.device, verdict });
         };
+
+        let switching = match (task.cuts_power && !task.own, model.cycles) {
+            (true, false) => Switching::OffAndOn,
+            (true, true) => Switching::Reset,
+            (false, _) => Switching::Unknown,
+        };
+        if switching == Switching::OffAndOn {
+            task.action = "off".into();
+        }
+
         let (time, next) = model.next(&task.action, None);
-        self.schedule_at(node, time, Later::FenceStep(FenceAgent { task, model, session, next }));
+        let agent = FenceAgent { task, model, session, next, switching };
+        self.schedule_at(node, time, Later::FenceStep(agent));
+    }
+
+    /// Only a device that can switch off and on has a final status.
+    pub(super) fn can_confirm_by_status(&self) -> bool {
+        self.bmc().is_some_and(|bmc| !bmc.cycles)
+    }
+
+    /// Completes a task without an agent, because its device has reported the target as off (R3).
+    pub(super) fn confirm_by_status(&mut self, node: NodeId, task: FenceTask) {
+        let target = self.member_named(&task.target).expect("only members are queried");
+        let has_just_booted =
+            self.power.on_since.get(&target).is_some_and(|at| self.now < at + REPORT_VALID_FOR);
+        assert!(
+            !self.has_power(target) || has_just_booted,
+            "R3: {target} is confirmed as off, and was not"
+        );
+
+        self.seen.note("final status confirms");
+        self.fenced.insert(target);
+        let verdict = FenceVerdict::Done(Switching::OffAndOn);
+        self.schedule_at(node, 1, Later::FenceEnded(task.job, task.device, verdict));
     }
 
     pub(super) fn continue_fence_agent(&mut self, node: NodeId, agent: FenceAgent) {
@@ -45,8 +83,8 @@ impl World {
                 self.power.bmcs.log_out(agent.session);
                 self.seen.note("BMC confirms");
                 let FenceTask { job, device, .. } = agent.task;
-                return self
-                    .feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
+                let verdict = FenceVerdict::Done(agent.switching);
+                return self.feed(node, Input::FenceDone { job, device, verdict });
             }
         }
         let (time, next) = agent.model.next(&agent.task.action, Some(step));

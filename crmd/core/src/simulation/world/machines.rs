@@ -53,7 +53,7 @@ impl World {
                 .with_secrets(
                     self.secrets.get(&node).into_iter().flat_map(|s| s.values().cloned()).collect(),
                 )
-                .with_failed_fencings(self.failed_fencings.get(&node).cloned().unwrap_or_default())
+                .with_fence_state(self.fence_states.get(&node).cloned().unwrap_or_default())
                 .with_running(self.kept.get(&node).cloned().unwrap_or_default())
                 .with_saved(|name| self.saved(node, name))
                 .with_lease(lease),

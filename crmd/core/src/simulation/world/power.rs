@@ -20,8 +20,6 @@ pub enum Status {
     Failing,
     AlwaysOn,
     AlwaysOff,
-    /// The agent has no status action.
-    Unsupported,
 }
 
 #[derive(Default)]
@@ -55,7 +53,7 @@ impl World {
     }
 
     /// Whether a machine is being reset, so that an administrator can neither start it nor rely on it to stay off.
-    pub(super) fn is_resetting(&self, node: NodeId) -> bool {
+    pub fn is_resetting(&self, node: NodeId) -> bool {
         self.power.booting.contains_key(&node) || self.is_held_off(node)
     }
 
@@ -152,7 +150,6 @@ impl World {
             Status::Honest | Status::AlwaysOff => PowerStatus::Off,
             Status::Slow => PowerStatus::TimedOut("it does not answer".into()),
             Status::Failing => PowerStatus::Failed("it refuses the login".into()),
-            Status::Unsupported => PowerStatus::Unsupported,
         };
         self.feed(node, Input::PowerStatus { round: query.round, device: query.device.id, status });
     }

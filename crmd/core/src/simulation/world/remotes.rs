@@ -133,20 +133,24 @@ impl World {
     pub(super) fn fence_host(&mut self, node: NodeId, task: &FenceTask) -> bool {
         let Some(host) = self.remotes.hosts.get(&task.target) else { return false };
         assert!(host.container.is_none(), "a device is asked to fence the guest {}", task.target);
-        self.check_may_fence_host(node, task);
+        if !task.ends_reboot {
+            self.check_may_fence_host(node, task);
+        }
         let mut verdict = FenceVerdict::Failed("the device is broken".into());
         if self.lies {
-            verdict = FenceVerdict::Done;
+            verdict = DONE;
         } else if self.fencing_works {
             if let Some(model) = self.bmc() {
                 self.start_fence_agent(node, task.clone(), model);
                 return true;
             }
-            self.switch_host_off(&task.target);
-            if task.action == "reboot" {
+            if task.action != "on" {
+                self.switch_host_off(&task.target);
+            }
+            if task.action != "off" {
                 self.switch_host_on(&task.target);
             }
-            verdict = FenceVerdict::Done;
+            verdict = DONE;
         }
         self.feed(node, Input::FenceDone { job: task.job, device: task.device.clone(), verdict });
         true

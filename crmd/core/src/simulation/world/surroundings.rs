@@ -27,9 +27,11 @@ impl Surroundings {
     pub fn draw(seed: u64) -> Surroundings {
         let below = |field: &str, bound: u64| crm_sim::Rng::derive(seed, field).below(bound);
         Surroundings {
-            bmc: Some(match below("fence device", 4) {
+            bmc: Some(match below("fence device", 6) {
                 0 => Model::HYPERVISOR,
                 1 => Model::SLOW_IPMI,
+                2 => Model::SLOW_LOGIN,
+                3 => Model::CYCLING,
                 _ => Model::IPMI,
             }),
             boot_time: Some(3_000 + below("boot time", 5_000)),

@@ -201,7 +201,11 @@ impl Cluster {
             Effect::Fence(task) => {
                 self.journal.push(format!("fence {}", task.target));
                 self.running.retain(|(node, _)| *node != task.target);
-                Input::FenceDone { job: task.job, device: task.device, verdict: FenceVerdict::Done }
+                Input::FenceDone {
+                    job: task.job,
+                    device: task.device,
+                    verdict: FenceVerdict::Done(crm_lrm::fencing::Switching::Reset),
+                }
             }
             Effect::Execute(operation) => match self.run(&format!("n{at}"), *operation) {
                 Some(result) => Input::Operation(result),

@@ -1,9 +1,11 @@
-//! The fence devices. An agent cuts the power, restores it and confirms in separate steps, and ends with its daemon.
+//! The fence devices. An agent cuts the power, restores it and confirms in separate steps, and ends with its daemon. With
+//! a device that switches off, a second agent restores the power.
 
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use crm_lrm::PowerStatus;
+use crm_lrm::fencing::Switching;
 use crm_messaging::group::NodeId;
 
 use super::{Bug, NODES, Pair, Step, peer};
@@ -33,7 +35,7 @@ pub struct Agent {
 impl Hash for Agent {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.target, self.delayed_until.is_some(), self.next, self.has_met).hash(state);
-        self.follows_boot.hash(state);
+        (self.follows_boot, self.task.ends_reboot).hash(state);
     }
 }
 
@@ -66,12 +68,18 @@ impl Pair {
     }
 
     pub(super) fn start_agent(&mut self, node: NodeId, task: FenceTask) {
-        assert_eq!(task.action, "reboot");
+        assert_eq!(task.action, if task.ends_reboot { "on" } else { "reboot" });
+        if task.is_off && self.setup.switches_off {
+            let verdict = FenceVerdict::Done(Switching::OffAndOn);
+            return self
+                .post(node, Input::FenceDone { job: task.job, device: task.device, verdict });
+        }
+
         let agent = Agent {
             target: node_named(&task.target),
             delayed_until: (!task.delay.is_zero()).then_some(self.now + task.delay),
             deadline: self.now + task.delay + task.timeout,
-            next: Next::Off,
+            next: if task.ends_reboot { Next::On } else { Next::Off },
             has_met: false,
             follows_boot: self.host(peer(node)).is_on,
             task,
@@ -86,8 +94,12 @@ impl Pair {
         }
     }
 
-    pub(super) fn end_delay(&mut self, node: NodeId, job: u64) {
-        self.end_delay_if(node, |agent| agent.task.job == job && agent.delayed_until.is_some());
+    pub(super) fn end_delay(&mut self, node: NodeId, job: u64, is_off: bool) {
+        let is_waiting = |agent: &Agent| agent.task.job == job && agent.delayed_until.is_some();
+        match self.process(node).agents.iter().position(is_waiting) {
+            Some(at) if is_off && self.setup.switches_off => self.agent_confirms(node, at),
+            _ => self.end_delay_if(node, is_waiting),
+        }
     }
 
     fn end_delay_if(&mut self, node: NodeId, is_due: impl Fn(&Agent) -> bool) {
@@ -114,6 +126,19 @@ impl Pair {
         })
     }
 
+    /// Whether an agent is fencing this node, as opposed to powering it on.
+    pub(super) fn is_being_fenced(&self, node: NodeId) -> bool {
+        self.agents().any(|agent| agent.target == node && !agent.task.ends_reboot)
+    }
+
+    /// Whether an agent has switched this node off, and has yet to confirm that. No boot is that fast.
+    pub(super) fn is_held_off(&self, node: NodeId) -> bool {
+        let holds = |agent: &Agent| {
+            agent.target == node && !agent.task.ends_reboot && matches!(agent.next, Next::Confirm)
+        };
+        self.setup.switches_off && self.agents().any(holds)
+    }
+
     pub(super) fn cancel_agent(&mut self, node: NodeId, job: u64) {
         let is_waiting = |agent: &Agent| agent.task.job == job && agent.delayed_until.is_some();
         if let Some(at) = self.process(node).agents.iter().position(is_waiting) {
@@ -128,8 +153,9 @@ impl Pair {
     }
 
     pub(super) fn agent_cuts_power(&mut self, node: NodeId, at: usize) {
+        let next = if self.setup.switches_off { Next::Confirm } else { Next::On };
         let agent = &mut self.process_mut(node).agents[at];
-        agent.next = Next::On;
+        agent.next = next;
         let target = agent.target;
         self.note_reset(target);
         self.power_off(target);
@@ -145,7 +171,8 @@ impl Pair {
     pub(super) fn agent_confirms(&mut self, node: NodeId, at: usize) {
         let verdict = match self.setup.bug {
             Some(Bug::ConfirmationIsLost) => FenceVerdict::Failed("it did not answer".into()),
-            _ => FenceVerdict::Done,
+            _ if self.setup.switches_off => FenceVerdict::Done(Switching::OffAndOn),
+            _ => FenceVerdict::Done(Switching::Reset),
         };
         self.end_agent(node, at, verdict);
     }
@@ -156,7 +183,8 @@ impl Pair {
     }
 
     pub(super) fn answer_query(&mut self, node: NodeId, query: PowerQuery) {
-        let is_on = self.host(node_named(&query.target)).is_on;
+        let is_lying = self.setup.bug == Some(Bug::StatusIsAlwaysOff);
+        let is_on = self.host(node_named(&query.target)).is_on && !is_lying;
         self.post(
             node,
             Input::PowerStatus {

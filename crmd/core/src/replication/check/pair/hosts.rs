@@ -16,7 +16,7 @@ use super::rings::Ring;
 use super::{Bug, NODES, Pair, peer};
 use crate::controller::replica::Replica;
 use crate::controller::{
-    Controller, Effect, Input, LastRun, Now, Planned, Saved, Service, Settings,
+    Controller, Effect, FenceState, Input, LastRun, Now, Planned, Saved, Service, Settings,
 };
 use crate::simulation::world::Disk;
 use crate::storage::{self, Job, Writer};
@@ -36,6 +36,8 @@ pub struct Host {
     pub boots: u32,
     /// The replica at the last write that succeeded.
     pub disk: Arc<Replica>,
+    /// Also on the disk. It is kept only for a device that switches off.
+    fence_state: FenceState,
     pub has_failed_disk: bool,
     pub last_ring: u64,
     /// An instance of the service has been started.
@@ -75,7 +77,7 @@ impl Process {
 impl Hash for Host {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.is_on, self.has_failed_disk, self.serves, self.runtime.last_run as u8).hash(state);
-        (self.is_started, durable_part(&self.disk)).hash(state);
+        (self.is_started, durable_part(&self.disk), self.fence_state.owes_power_on()).hash(state);
         if let Some(process) = &self.process {
             (process.daemon.summary(), &process.ring, &process.agents, process.yields_vote)
                 .hash(state);
@@ -97,6 +99,7 @@ impl Host {
             boots: 0,
             last_ring: disk.mark().era.seq,
             disk,
+            fence_state: FenceState::default(),
             has_failed_disk: false,
             is_started: false,
             serves: false,
@@ -145,6 +148,7 @@ impl Pair {
         let controller = Controller::new(settings, replica)
             .with_running(host.runtime.running.clone())
             .with_saved(read)
+            .with_fence_state(host.fence_state.clone())
             .with_lease(now + INHERITED_LEASE);
         let mut quorum = controller.initial_quorum();
         quorum.wait_for_all &= !skips_wait;
@@ -233,7 +237,10 @@ impl Pair {
             Effect::Fence(task) => self.start_agent(node, task),
             Effect::CancelFence(job) => self.cancel_agent(node, job),
             Effect::KillFence(job) => self.kill_agent(node, job),
-            Effect::EndFenceDelay(job) => self.end_delay(node, job),
+            Effect::EndFenceDelay { job, is_off } => self.end_delay(node, job, is_off),
+            Effect::KeepFenceState(state) if self.setup.switches_off => {
+                self.host_mut(node).fence_state = state;
+            }
             Effect::QueryPower(query) => self.answer_query(node, *query),
             Effect::Store(_) | Effect::Mark(..) | Effect::Snapshot => self.write(node),
             Effect::Plan { generation, cib, now_s } => {

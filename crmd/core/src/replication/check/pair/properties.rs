@@ -119,7 +119,7 @@ impl Pair {
         let daemon = &self.host(node).process.as_ref()?.daemon;
         let is_to_stop = self.ledger.awaits_interruption
             || self.ledger.has_ordered_stop
-            || self.agents().any(|agent| agent.target == node)
+            || self.is_being_fenced(node)
             || daemon.summary().is_stopping
             || is_held(daemon.replica())
             || is_restarting(daemon.replica())

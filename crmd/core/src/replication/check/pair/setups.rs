@@ -37,6 +37,8 @@ pub enum Bug {
     LastNodeDoesNotWait,
     /// An agent that has reset its target reports a failure.
     ConfirmationIsLost,
+    /// A device reports that its target is off without having switched it.
+    StatusIsAlwaysOff,
     /// A disk reports writes that it has not made.
     WritesAreLost,
     /// `wait_for_all` does not apply to the last node if its peer is powered off.
@@ -56,6 +58,8 @@ pub enum Bug {
 #[derive(Clone, Copy, Debug)]
 pub struct Setup {
     pub fencing: Fencing,
+    /// The device switches off and on in separate requests. Otherwise it can only cycle the power.
+    pub switches_off: bool,
     pub has_witness: bool,
     pub ignores_quorum: bool,
     /// The service is the promoted instance of a clone.
@@ -72,6 +76,7 @@ impl Setup {
     pub fn two_node(fencing: Fencing) -> Setup {
         Setup {
             fencing,
+            switches_off: false,
             has_witness: false,
             ignores_quorum: false,
             is_promotable: false,
@@ -92,6 +97,10 @@ impl Setup {
 
     pub fn promotable(self) -> Setup {
         Setup { is_promotable: true, ..self }
+    }
+
+    pub fn switching_off(self) -> Setup {
+        Setup { switches_off: true, ..self }
     }
 
     pub fn has_fencing(self) -> bool {

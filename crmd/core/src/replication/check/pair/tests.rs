@@ -55,6 +55,24 @@ fn a_pair_with_a_fence_race() {
 }
 
 #[test]
+fn a_pair_whose_device_switches_off_and_on() {
+    let setup = Setup::two_node(Fencing::Delayed).switching_off();
+    // The wait lets the device report both nodes as on.
+    holds(setup, &[Wait], 1, 0);
+}
+
+/// R3 trusts the "off" of a device that has reported the node as on.
+#[test]
+fn a_false_final_status_is_found() {
+    let mut pair = Setup::two_node(Fencing::Delayed).switching_off().after(&[Wait]);
+    pair.setup.bug = Some(Bug::StatusIsAlwaysOff);
+    pair.take(Fault(Cut));
+
+    let found = check(pair, Bounds { faults: 0, commits: 0 }).unwrap_err();
+    assert!(found.violation.starts_with(TWO_OWNERS), "{found:?}");
+}
+
+#[test]
 fn a_pair_without_fencing() {
     holds_from_the_start(Setup::two_node(Fencing::Off));
 }

@@ -1,0 +1,191 @@
+//! Whether a device has been shown to control the machine of a node: it is *untested*, *proved* or *disproved*.
+//!
+//! A device that confirms a fencing *claims* that the node's boot has ended. The node's next `Hello` settles the claim:
+//! another boot ID proves the device, and the same boot disproves it. A disproved device is not used for that node,
+//! except by a real test.
+//!
+//! Every member keeps the entries on its disk, and sends them in its `Hello`. An entry belongs to what the device
+//! [selects](super::selection), and not to the device's ID: it survives a rename, and ends with a corrected outlet.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_core::devices::{Device, Devices};
+use crm_core::model::status;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::Hello;
+use crm_rules::fencing::is_for_other_nodes;
+use serde::{Deserialize, Serialize};
+
+use super::devices::can_be_proved;
+use super::selection;
+use crate::controller::context::Context;
+
+/// Beyond this many entries for each node, those of devices that are no longer configured are dropped.
+const ENTRIES_PER_NODE: usize = 16;
+
+/// In the order of precedence between entries of the same version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum State {
+    #[default]
+    Untested,
+    Proved,
+    Disproved,
+}
+
+/// A device's confirmation that has not been settled yet.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Claim {
+    pub(super) node: u32,
+    /// The boot for which the device was ordered.
+    pub(super) boot: String,
+    /// That boot must have ended. A device that only cuts a node off is not disproved by its return.
+    pub(super) is_binding: bool,
+}
+
+/// What is known of one device for one node. Of two entries, the greater one is newer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Entry {
+    /// Counts the changes.
+    version: u64,
+    state: State,
+    claim: Option<Claim>,
+}
+
+impl Entry {
+    fn settle(&mut self, state: State) {
+        *self = Entry { version: self.version.saturating_add(1), state, claim: None };
+    }
+}
+
+/// The entries, by the [digest](selection::digest) of the device for the node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Proofs(BTreeMap<String, Entry>);
+
+fn key_of(device: Device<'_>, node: &str) -> String {
+    selection::digest(device.kind(), &device.params(None), node)
+}
+
+impl Proofs {
+    /// The devices with these IDs have together confirmed a fencing.
+    pub(super) fn claim(&mut self, cx: &Context, ids: &[String], claim: &Claim) {
+        let node = NodeId(claim.node);
+        let name = cx.name_of(node);
+        let devices = Devices::new(cx.document(), cx.moment());
+
+        // A device that cycles the power can confirm after the node is back.
+        let present_boot = status::boot(cx.document(), node).filter(|_| cx.is_member(node));
+        let has_rebooted = present_boot.is_some_and(|boot| !boot.is_empty() && boot != claim.boot);
+
+        for device in ids.iter().filter_map(|id| devices.find(id)).filter(can_be_proved) {
+            let entry = self.0.entry(key_of(device, &name)).or_default();
+            entry.version = entry.version.saturating_add(1);
+            entry.claim = Some(claim.clone());
+            if has_rebooted {
+                entry.settle(State::Proved);
+            }
+        }
+    }
+
+    /// This node has learned of its own fencing. It may reboot for that reason, which must not prove the device.
+    pub(super) fn on_own_fencing(&mut self, cx: &Context) {
+        let is_refuted = |claim: &Claim| {
+            claim.is_binding && claim.node == cx.local().0 && claim.boot == cx.settings().boot
+        };
+        for entry in self.0.values_mut() {
+            if entry.claim.as_ref().is_some_and(is_refuted) {
+                entry.settle(State::Disproved);
+            }
+        }
+    }
+
+    /// The entries, for a `Hello`.
+    pub(super) fn to_wire(&self) -> String {
+        serde_json::to_string(self).expect("the keys are strings")
+    }
+
+    /// Adopts the newest entries of all members, and settles the claims about those members.
+    pub(super) fn on_hellos(&mut self, cx: &Context, hellos: &BTreeMap<NodeId, Hello>) {
+        let reported =
+            hellos.values().filter_map(|hello| serde_json::from_str(&hello.fence_proofs).ok());
+        for (key, entry) in reported.flat_map(|proofs: Proofs| proofs.0) {
+            let known = self.0.entry(key).or_default();
+            if entry > *known {
+                *known = entry;
+            }
+        }
+
+        for entry in self.0.values_mut() {
+            let Some(claim) = &entry.claim else { continue };
+            let Some(hello) = hellos.get(&NodeId(claim.node)) else { continue };
+
+            let state = if hello.boot != claim.boot && !hello.boot.is_empty() {
+                State::Proved
+            } else if claim.is_binding && hello.boot == claim.boot && !hello.is_newcomer {
+                State::Disproved
+            } else {
+                // A restarted container can keep its boot ID, so that of a newcomer shows nothing.
+                entry.state
+            };
+            entry.settle(state);
+        }
+
+        self.forget_surplus(cx);
+    }
+
+    fn forget_surplus(&mut self, cx: &Context) {
+        if self.0.len() <= ENTRIES_PER_NODE * cx.nodes().len() {
+            return;
+        }
+
+        let devices = Devices::new(cx.document(), cx.moment());
+        let mut configured = BTreeSet::new();
+        for name in cx.nodes().values() {
+            configured.extend(devices.iter().map(|device| key_of(device, name)));
+        }
+        self.0.retain(|key, _| configured.contains(key));
+    }
+
+    fn state(&self, device: Device<'_>, node: &str) -> State {
+        self.0.get(&key_of(device, node)).map_or(State::Untested, |entry| entry.state)
+    }
+
+    /// The disproved devices, as pairs of device ID and node name.
+    pub(super) fn disproved(&self, cx: &Context) -> Vec<(String, String)> {
+        if self.0.values().all(|entry| entry.state != State::Disproved) {
+            return Vec::new();
+        }
+
+        let mut disproved = Vec::new();
+        for device in Devices::new(cx.document(), cx.moment()).iter() {
+            for name in cx.nodes().values() {
+                if self.state(device, name) == State::Disproved {
+                    disproved.push((device.id().to_string(), name.clone()));
+                }
+            }
+        }
+        disproved
+    }
+
+    /// The nodes that have devices, none of which has been proved for them.
+    pub(super) fn untested_nodes(&self, cx: &Context) -> Vec<String> {
+        if !cx.is_fencing_enabled() || cx.nodes().len() < 2 {
+            return Vec::new();
+        }
+
+        let configured = Devices::new(cx.document(), cx.moment());
+        let devices: Vec<_> = configured
+            .iter()
+            .filter(can_be_proved)
+            .map(|device| (device, device.params(None)))
+            .collect();
+
+        let is_untested = |name: &&String| {
+            let covering = devices.iter().filter(|(_, params)| !is_for_other_nodes(params, name));
+            let states: Vec<State> =
+                covering.map(|(device, _)| self.state(*device, name)).collect();
+            !states.is_empty() && !states.contains(&State::Proved)
+        };
+        cx.nodes().values().filter(is_untested).cloned().collect()
+    }
+}

@@ -84,8 +84,8 @@ impl Default for LrmConfig {
     }
 }
 
-/// The executor. Clones are the same executor; the last one dropped ends its thread (programs in
-/// flight live on).
+/// The executor. Clones are the same executor; the last one dropped ends its thread (resource agents
+/// that are running live on).
 #[derive(Clone, Debug)]
 pub struct Lrm {
     shared: Arc<Shared>,
@@ -637,6 +637,7 @@ async fn ask_device(
         device: &operation.resource,
         params: &operation.params,
         action: "monitor",
+        target: None,
         program,
         timeout: calls::effective_timeout(operation),
         purpose: Purpose::Check,

@@ -4,6 +4,7 @@
 //! behind after an orderly end (the service it has started) lives on.
 
 mod exit;
+mod lifeline;
 mod resident;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 pub(crate) use self::exit::Exit;
+use self::lifeline::Lifeline;
 pub(crate) use self::resident::Resident;
 use crate::leftover::Note;
 use crate::output::Captured;
@@ -114,6 +116,8 @@ pub enum Abort {
     No,
     /// SIGTERM, and SIGKILL after the grace.
     Gently,
+    /// SIGINT, and SIGKILL after the grace. Unlike SIGTERM, that makes `ipmitool` and agents in Python log out.
+    Interrupt,
     /// SIGKILL.
     AtOnce,
 }
@@ -153,6 +157,36 @@ pub async fn run(program: &Program, limits: &Limits, abort: watch::Receiver<Abor
     // Apart: memory for a future of more than a kilobyte would cost much more than two pieces.
     let ending = Box::pin(begin_and_end(program, limits, &mut streams, started, abort)).await;
     streams.finish(ending.unwrap_or_else(Ending::NotStarted), started)
+}
+
+/// Like [`run`], but the program's process group is killed if this process ends or the run is dropped. Only what the
+/// program leaves behind when it exits by itself keeps running.
+pub(crate) async fn run_tied(
+    program: &Program,
+    limits: &Limits,
+    abort: watch::Receiver<Abort>,
+) -> Finished {
+    let started = Instant::now();
+    let mut streams = Streams::default();
+    let (mut run, lifeline) = match begin_tied(program, limits).await {
+        Ok(begun) => begun,
+        Err(error) => return streams.finish(Ending::NotStarted(error), started),
+    };
+
+    let ending = run.until_ended(&mut streams, started, limits.timeout, abort).await;
+    if matches!(ending, Ending::Exited(_)) {
+        lifeline.release();
+    }
+    streams.finish(ending, started)
+}
+
+async fn begin_tied(program: &Program, limits: &Limits) -> io::Result<(Run, Lifeline)> {
+    let lifeline = Lifeline::new()?;
+    let run = begin(program, input(&program.stdin)?, limits).await?;
+
+    let group = rustix::process::Pid::from_child(&run.child);
+    lifeline.tie(group).inspect_err(|_| signal_group(&run.child, Signal::SIGKILL))?;
+    Ok((run, lifeline))
 }
 
 async fn begin_and_end(
@@ -388,8 +422,13 @@ impl Run {
                 () = at_once(abort) => {}
             }
         }
-        if how == Abort::Gently {
-            signal_group(&self.child, Signal::SIGTERM);
+        let warning = match how {
+            Abort::Gently => Some(Signal::SIGTERM),
+            Abort::Interrupt => Some(Signal::SIGINT),
+            Abort::No | Abort::AtOnce => None,
+        };
+        if let Some(signal) = warning {
+            signal_group(&self.child, signal);
             let grace = self.kill_grace;
             tokio::select! {
                 () = self.exited(streams) => {}

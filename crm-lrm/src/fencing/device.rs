@@ -25,7 +25,7 @@ pub struct FenceResult {
     pub exit: ExitCode,
     /// Why it failed; empty if it did not.
     pub reason: String,
-    /// From the call to the answer.
+    /// How long the agent's tries took, without the time spent waiting for other agents.
     pub elapsed: Duration,
     /// The agent has failed slowly. Its retry is left to the caller, which may have another device to try first.
     pub is_retry_deferred: bool,

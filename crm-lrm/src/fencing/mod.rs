@@ -3,10 +3,12 @@
 //! Success means that the device said so within the time. Everything else, silence included, is
 //! a failure with a reason for people; the caller must not recover anything on its strength.
 
+mod budget;
 mod device;
 mod lists;
 mod power;
 mod question;
+mod sessions;
 mod silent;
 mod survey;
 mod switching;
@@ -35,11 +37,12 @@ pub use device::{FenceDevice, FenceResult};
 pub(crate) use lists::Lists;
 pub use power::PowerStatus;
 use question::Answer;
-pub(crate) use question::{Purpose, Question};
+pub(crate) use question::Question;
+pub(crate) use sessions::Sessions;
 pub(crate) use silent::Silent;
 pub use survey::{Doubt, Survey, Surveys};
 pub use switching::Switching;
-pub(crate) use turns::Sessions;
+pub(crate) use turns::Purpose;
 
 /// Parameters by which agents are told where a program of another project is, and our command that
 /// does the same: corosync's for the cluster's name and the numbers of its nodes, and sbd's.
@@ -63,6 +66,9 @@ impl Lrm {
     ///
     /// `pcmk_off_timeout` (`_on_`, `_reboot_`) replaces `timeout`; `pcmk_off_retries` is the
     /// number of tries within it. A device whose agent cannot reboot switches off.
+    ///
+    /// A start or monitor of the device gives way to this. An `on` itself gives way to the fencing of another node, and is
+    /// repeated afterwards. The agent is killed if this process ends.
     pub async fn fence(
         &self,
         device: &FenceDevice,
@@ -75,6 +81,7 @@ impl Lrm {
 
     /// The same, but the agent is neither started nor retried once `canceled` is set. One that is running is left to finish,
     /// except with [`Abort::AtOnce`]. The status is [`ExecutionStatus::Cancelled`] only if it was never started, or killed.
+    /// That includes an `on` that was still waiting when a fencing of the same node was requested.
     pub async fn fence_unless(
         &self,
         device: &FenceDevice,
@@ -91,7 +98,8 @@ impl Lrm {
         let request = Request::Act(action, target);
         let timeout = stonith::timeout(&device.params, action.as_str()).unwrap_or(timeout);
         let agent = agent.as_deref();
-        match self.ask_for(Purpose::Fencing, device, agent, request, timeout, canceled).await {
+        let purpose = if action == FenceAction::On { Purpose::PowerOn } else { Purpose::Fencing };
+        match self.ask_for(purpose, device, agent, request, timeout, canceled).await {
             Ok(Answer { finished, is_retry_deferred }) => {
                 FenceResult { is_retry_deferred, ..judge(device, finished, timeout) }
             }
@@ -104,22 +112,19 @@ impl Lrm {
         self.judged(device, Request::Monitor, timeout).await
     }
 
-    /// The same in a way that no fencing has to wait for. None if the device is in use.
+    /// The same with a single try. None if the device is in use.
     pub async fn check_idle_device(
         &self,
         device: &FenceDevice,
         timeout: Duration,
     ) -> Option<FenceResult> {
-        let (described, abort) =
-            (self.metadata(&device.agent).await.ok(), watch::channel(Abort::No).1);
-        match self
-            .ask_for(Purpose::Query, device, described.as_deref(), Request::Monitor, timeout, abort)
-            .await
-        {
-            Ok(Answer { finished, .. }) if matches!(finished.ending, Ending::Aborted) => None,
-            Ok(Answer { finished, .. }) => Some(judge(device, finished, timeout)),
-            Err(error) => Some(refused(&error)),
+        if self.shared().sessions().is_in_use(&device.id) {
+            return None;
         }
+
+        let mut without_retries = device.clone();
+        without_retries.params.insert("pcmk_monitor_retries".into(), "1".into());
+        Some(self.check_device(&without_retries, timeout).await)
     }
 
     /// Lets a device's agent check its parameters, without the device as a rule.
@@ -135,7 +140,7 @@ impl Lrm {
     ) -> FenceResult {
         let agent = self.described(device).await;
         let timeout = stonith::timeout(&device.params, request.action()).unwrap_or(timeout);
-        match self.ask(device, agent.as_deref(), request, timeout).await {
+        match self.ask(Purpose::Check, device, agent.as_deref(), request, timeout).await {
             Ok(finished) => judge(device, finished, timeout),
             Err(error) => refused(&error),
         }
@@ -161,9 +166,20 @@ impl Lrm {
     /// Whether a device can fence a node, by its parameters or by asking it. A device that was never
     /// told how, and does not list its hosts, is asked for the status of this one.
     ///
-    /// The error says why the device could not answer; it may still be able to fence.
+    /// The error says why the device could not answer; it may still be able to fence. This precedes a fencing, so a
+    /// start or monitor gives way to it.
     pub async fn can_fence(
         &self,
+        device: &FenceDevice,
+        target: &str,
+        timeout: Duration,
+    ) -> Result<bool, String> {
+        self.covers(Purpose::Lookup, device, target, timeout).await
+    }
+
+    async fn covers(
+        &self,
+        purpose: Purpose,
         device: &FenceDevice,
         target: &str,
         timeout: Duration,
@@ -172,17 +188,20 @@ impl Lrm {
         match stonith::host_check(&device.params, agent.as_deref()) {
             HostCheck::None => Ok(true),
             HostCheck::StaticList => Ok(stonith::is_static_host(&device.params, target)),
-            HostCheck::Status => self.status_of(device, agent.as_deref(), target, timeout).await,
+            HostCheck::Status => {
+                self.status_of(purpose, device, agent.as_deref(), target, timeout).await
+            }
             HostCheck::DynamicList => {
                 let name = match self.is_plugin(device) {
                     true => target.to_owned(),
                     false => stonith::port(&device.params, target),
                 };
-                match self.hosts_of(device, agent.as_deref(), timeout).await {
+                match self.hosts_of(purpose, device, agent.as_deref(), timeout).await {
                     Ok(hosts) => Ok(hosts.iter().any(|host| host.eq_ignore_ascii_case(&name))),
                     Err(reason) if device.params.contains_key("pcmk_host_check") => Err(reason),
                     Err(reason) => {
-                        let status = self.status_of(device, agent.as_deref(), target, timeout);
+                        let status =
+                            self.status_of(purpose, device, agent.as_deref(), target, timeout);
                         status.await.map_err(|other| format!("{reason}; {other}"))
                     }
                 }
@@ -197,22 +216,24 @@ impl Lrm {
         timeout: Duration,
     ) -> Result<Vec<String>, String> {
         let agent = self.described(device).await;
-        self.list(device, agent.as_deref(), timeout).await
+        self.list(Purpose::Check, device, agent.as_deref(), timeout).await
     }
 
     async fn list(
         &self,
+        purpose: Purpose,
         device: &FenceDevice,
         agent: Option<&Metadata>,
         timeout: Duration,
     ) -> Result<Vec<String>, String> {
-        let asked = self.ask(device, agent, Request::Hosts, timeout).await;
+        let asked = self.ask(purpose, device, agent, Request::Hosts, timeout).await;
         listed(device, asked.map_err(|error| error.to_string())?, timeout)
     }
 
     /// What a device lists, or has listed a moment ago; or, if it fails to, ever.
     async fn hosts_of(
         &self,
+        purpose: Purpose,
         device: &FenceDevice,
         agent: Option<&Metadata>,
         timeout: Duration,
@@ -222,7 +243,7 @@ impl Lrm {
         if let Some((hosts, true)) = known {
             return Ok(hosts);
         }
-        match (self.list(device, agent, timeout).await, known) {
+        match (self.list(purpose, device, agent, timeout).await, known) {
             (Ok(hosts), _) => {
                 lists.keep(device, hosts.clone(), Instant::now());
                 Ok(hosts)
@@ -235,12 +256,13 @@ impl Lrm {
     /// Whether the device has a status for a host: then it knows it.
     async fn status_of(
         &self,
+        purpose: Purpose,
         device: &FenceDevice,
         agent: Option<&Metadata>,
         target: &str,
         timeout: Duration,
     ) -> Result<bool, String> {
-        let asked = self.ask(device, agent, Request::StatusOf(target), timeout).await;
+        let asked = self.ask(purpose, device, agent, Request::StatusOf(target), timeout).await;
         let finished = asked.map_err(|error| error.to_string())?;
         match finished.ending {
             // On, off, and "no such host".
@@ -274,13 +296,14 @@ impl Lrm {
 
     async fn ask(
         &self,
+        purpose: Purpose,
         device: &FenceDevice,
         described: Option<&Metadata>,
         request: Request<'_>,
         timeout: Duration,
     ) -> Result<Finished, Refusal> {
         let abort = watch::channel(Abort::No).1;
-        Ok(self.ask_for(Purpose::Check, device, described, request, timeout, abort).await?.finished)
+        Ok(self.ask_for(purpose, device, described, request, timeout, abort).await?.finished)
     }
 
     async fn ask_for(
@@ -297,10 +320,15 @@ impl Lrm {
         let mut params = shared.secrets_of(&device.id, &device.params)?;
         add_our_programs(shared, described, &mut params);
         let command = device_command(&agent, shared.around(), &params, described, request);
+        let target = match request {
+            Request::Act(_, target) => Some(target),
+            _ => None,
+        };
         let question = Question {
             device: &device.id,
             params: &params,
             action: request.action(),
+            target,
             program: &(&command).into(),
             timeout,
             purpose,

@@ -20,7 +20,7 @@ pub enum PowerStatus {
     Off,
     /// The device does not cover the host, or its agent cannot report the status of a host.
     Unsupported,
-    /// Another agent is using the device, so it was not asked.
+    /// The device is switching a host, or answering another query.
     Busy,
     /// The device gave no valid answer, for this reason.
     Failed(String),
@@ -29,7 +29,9 @@ pub enum PowerStatus {
 }
 
 impl Lrm {
-    /// Runs the `status` action of a device for one host, without retries, and only if no other agent is using the device.
+    /// Runs the `status` action of a device for one host, unless the device is [busy](PowerStatus::Busy).
+    ///
+    /// It runs beside a start or monitor. Only if it then fails quickly does it interrupt that, and try once more.
     pub async fn power_status(
         &self,
         device: &FenceDevice,

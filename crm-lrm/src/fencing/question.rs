@@ -1,11 +1,18 @@
-//! Asking a device: in turn with others that use it, and again where it fails, within one timeout.
+//! Runs one request to a device: waits for its [turn](super::turns), retries a failure, and gives way to more urgent
+//! requests.
+//!
+//! A request that loses its turn interrupts its agent, and starts over when it gets the turn back. The caller sees only
+//! the result of an undisturbed run.
 
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::Sessions;
+use super::budget::Budget;
+use super::sessions::Ticket;
+use super::turns::{Claim, Standing};
+use super::{Purpose, Sessions};
 use crate::process::{self, Abort, Ending, Finished, Limits, Program};
 use crate::stonith::{self, Params};
 
@@ -14,19 +21,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// A failure that takes this long is a timeout within the agent, such as that of its login.
 const SLOW_FAILURE: Duration = Duration::from_secs(4);
-/// The longest wait for a status query that may have taken the device's only session.
-const QUERY_WAIT: Duration = Duration::from_secs(10);
-
-/// What a question is for, which decides how it shares its device.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    /// A monitor or a list. An abort kills the agent.
-    Check,
-    /// A status query. It has one try, and only if the device is free.
-    Query,
-    /// Switching a host. A gentle abort only prevents further starts of the agent.
-    Fencing,
-}
+/// The longest wait for another agent that may have the device's only session.
+const SESSION_WAIT: Duration = Duration::from_secs(10);
 
 /// The end of the last try.
 #[derive(Debug)]
@@ -51,31 +47,19 @@ pub(crate) struct Question<'a> {
     pub params: &'a Params,
     /// What it is asked for, as `pcmk_ACTION_...` names it.
     pub action: &'a str,
+    /// The host that is switched, if any.
+    pub target: Option<&'a str>,
     /// The agent, ready to run.
     pub program: &'a Program,
-    /// For everything, waiting included, unless `pcmk_ACTION_timeout` says otherwise.
+    /// For all tries together, unless `pcmk_ACTION_timeout` says otherwise.
     pub timeout: Duration,
     pub purpose: Purpose,
 }
 
 impl Question<'_> {
-    /// One try.
-    async fn run(&self, limits: &Limits, mut abort: watch::Receiver<Abort>) -> Finished {
-        if self.purpose != Purpose::Fencing {
-            return process::run(self.program, limits, abort).await;
-        }
-        let (kill, killed) = watch::channel(Abort::No);
-        let mut run = std::pin::pin!(process::run(self.program, limits, killed));
-        tokio::select! {
-            finished = &mut run => return finished,
-            () = process::at_once(&mut abort) => kill.send_replace(Abort::AtOnce),
-        };
-        run.await
-    }
-
-    /// Asks until the device has answered, its tries are used up or its time is over. A device that was busy all the
-    /// time has timed out. The ending is [`Ending::Aborted`] if `abort` has killed the agent or prevented its first start,
-    /// and for a query whose device is busy.
+    /// Asks until the device has answered, its tries are used up or its time is over. The ending is
+    /// [`Ending::Aborted`] if `abort` has killed the agent or prevented its start, for a query whose device is busy, and
+    /// for an `on` that a fencing of the same host has superseded.
     ///
     /// `limits` returns the limits of an agent that has the given time left.
     pub async fn put(
@@ -84,93 +68,174 @@ impl Question<'_> {
         limits: impl Fn(Duration) -> Limits,
         mut abort: watch::Receiver<Abort>,
     ) -> Answer {
-        let started = Instant::now();
         let timeout = stonith::timeout(self.params, self.action).unwrap_or(self.timeout);
-        let limit = stonith::action_limit(self.params);
-        if self.purpose == Purpose::Query {
-            let is_free =
-                limit.is_none_or(|it| sessions.actions.try_take(self.device, it).is_some());
-            return match sessions.queries.try_take(self.device, 1).filter(|_| is_free) {
-                Some(_turn) => process::run(self.program, &limits(timeout), abort).await.into(),
-                None => unasked(Ending::Aborted, started),
-            };
-        }
-        let _turn = match limit {
-            None => None,
-            Some(limit) => tokio::select! {
-                turn = sessions.actions.take(self.device, limit) => turn,
-                _ = process::ordered(&mut abort) => return unasked(Ending::Aborted, started),
-                () = sleep_until(started + timeout) => return unasked(Ending::TimedOut, started),
-            },
-        };
-        if *abort.borrow() != Abort::No {
-            return unasked(Ending::Aborted, started);
-        }
-        let is_fencing = self.purpose == Purpose::Fencing;
-        let mut tries = stonith::tries(self.params, self.action);
-        let mut has_yielded = false;
-        let mut said = Vec::new();
+        let budget = Budget::new(self.purpose, timeout, Instant::now());
+        let Some(ticket) = sessions.enter(self.claim()) else { return unasked(Ending::Aborted) };
+
         loop {
-            let is_beside_query =
-                !has_yielded && sessions.queries.try_take(self.device, 1).is_none();
-            let left = timeout.saturating_sub(started.elapsed());
-            let mut finished = self.run(&limits(left), abort.clone()).await;
+            tokio::select! {
+                biased;
+                _ = process::ordered(&mut abort) => return unasked(Ending::Aborted),
+                () = expiry(budget.deadline) => return unasked(Ending::TimedOut),
+                () = ticket.ceases_to_be(Standing::Waiting) => {}
+            }
+            if ticket.is(Standing::Superseded) {
+                return unasked(Ending::Aborted);
+            }
+
+            let answer = self.try_repeatedly(&ticket, budget, &limits, &mut abort).await;
+            let has_given_way = self.gives_way() && ticket.is(Standing::Beside);
+            if !has_given_way || self.is_answered(&answer.finished.ending) {
+                return answer;
+            }
+
+            tracing::debug!(device = self.device, self.action, "gave way to a more urgent action");
+            ticket.requeue();
+        }
+    }
+
+    fn claim(&self) -> Claim {
+        Claim {
+            device: self.device.into(),
+            purpose: self.purpose,
+            target: self.target.map(str::to_ascii_lowercase),
+            limit: stonith::action_limit(self.params).unwrap_or(usize::MAX),
+        }
+    }
+
+    /// The tries of one turn.
+    async fn try_repeatedly(
+        &self,
+        ticket: &Ticket<'_>,
+        mut budget: Budget,
+        limits: &impl Fn(Duration) -> Limits,
+        abort: &mut watch::Receiver<Abort>,
+    ) -> Answer {
+        let is_query = self.purpose == Purpose::Query;
+        let mut tries = if is_query { 1 } else { stonith::tries(self.params, self.action) };
+        let mut has_had_free_try = false;
+        let mut earlier_stderr = Vec::new();
+
+        loop {
+            let limits = limits(budget.left(Instant::now()));
+            let mut finished = self.try_once(ticket, &limits, abort).await;
             let words = stonith::last_words(&finished.stdout, &finished.stderr);
             if matches!(finished.ending, Ending::TimedOut) && words.is_empty() {
                 // The try before may have known why.
-                finished.stderr = said;
+                finished.stderr = earlier_stderr;
             }
+
+            // The device may have refused a second session, so one quick failure beside another agent does not count.
             let is_slow = finished.elapsed >= SLOW_FAILURE;
-            finished.elapsed = started.elapsed();
-            // The device may have refused a second session, so this try does not count.
-            let yields = is_beside_query && !is_slow;
-            has_yielded |= yields;
-            tries -= u32::from(!yields);
-            // With less than a third of the time another try would be cut off.
-            let late = finished.elapsed >= timeout.mul_f64(0.7);
-            if tries == 0 || late || !self.is_worth_repeating(&finished.ending) {
+            let is_free = ticket.was_crowded() && !is_slow && !has_had_free_try;
+            has_had_free_try |= is_free;
+            finished.elapsed += budget.used;
+            if !is_free {
+                tries -= 1;
+                budget.used = finished.elapsed;
+            }
+
+            let may_retry = tries > 0 && budget.allows_retry(Instant::now());
+            if !may_retry || !self.is_worth_repeating(&finished.ending) {
                 return finished.into();
             }
-            if is_fencing && is_slow && self.may_defer_retry() {
+            if is_slow && self.may_defer_retry() {
                 return Answer { finished, is_retry_deferred: true };
             }
+            if is_query {
+                // It needs the device for itself, which it gets from a check but not from a fencing.
+                ticket.requeue();
+                if ticket.is(Standing::Waiting) {
+                    return unasked(Ending::Aborted);
+                }
+            }
+
             let pause = async {
-                if yields {
-                    let query = sessions.queries.take(self.device, 1);
-                    let _ = tokio::time::timeout(QUERY_WAIT.min(timeout / 4), query).await;
+                if is_free {
+                    let limit = SESSION_WAIT.min(budget.timeout / 4);
+                    let _ = tokio::time::timeout(limit, ticket.uncrowded()).await;
                 }
                 sleep(PAUSE).await;
             };
             tokio::select! {
                 biased;
-                _ = process::ordered(&mut abort) => {
-                    // A failed try may have switched the host, so fencing is not reported as if it had not begun.
-                    let ending = if is_fencing { finished.ending } else { Ending::Aborted };
+                _ = process::ordered(abort) => {
+                    // A failed try may have switched the host, so it is not reported as if it had not begun.
+                    let ending = if self.switches() { finished.ending } else { Ending::Aborted };
                     return Finished { ending, ..finished }.into();
                 }
+                () = ticket.ceases_to_be(Standing::InTurn) => return unasked(Ending::Aborted),
                 () = pause => {}
             }
-            said = finished.stderr;
+            if !is_free {
+                budget.used += PAUSE;
+            }
+            earlier_stderr = finished.stderr;
         }
     }
 
-    /// Another device cannot replace this one's `on`, and a configured number of tries is kept as it is.
+    /// One run of the agent. A gentle abort does not stop an agent that switches a host.
+    async fn try_once(
+        &self,
+        ticket: &Ticket<'_>,
+        limits: &Limits,
+        abort: &mut watch::Receiver<Abort>,
+    ) -> Finished {
+        let aborted = async {
+            if !self.switches() {
+                return process::ordered(abort).await;
+            }
+            process::at_once(abort).await;
+            Abort::AtOnce
+        };
+
+        let (kill, killed) = watch::channel(Abort::No);
+        let mut run = std::pin::pin!(process::run_tied(self.program, limits, killed));
+        let order = tokio::select! {
+            finished = &mut run => return finished,
+            order = aborted => order,
+            () = ticket.ceases_to_be(Standing::InTurn), if self.gives_way() => Abort::Interrupt,
+        };
+
+        kill.send_replace(order);
+        run.await
+    }
+
+    fn switches(&self) -> bool {
+        self.target.is_some()
+    }
+
+    /// A query is not repeated later, so it finishes beside whatever else runs.
+    fn gives_way(&self) -> bool {
+        self.purpose != Purpose::Query
+    }
+
+    /// Only a fencing has other devices to try first, and a configured number of tries is kept as it is.
     fn may_defer_retry(&self) -> bool {
-        self.action != "on" && !stonith::has_configured_tries(self.params, self.action)
+        self.purpose == Purpose::Fencing && !stonith::has_configured_tries(self.params, self.action)
+    }
+
+    fn is_answered(&self, ending: &Ending) -> bool {
+        match ending {
+            Ending::Exited(0) => true,
+            // A status of 2 says that the host is off.
+            Ending::Exited(2) => self.action == "status",
+            _ => false,
+        }
     }
 
     fn is_worth_repeating(&self, ending: &Ending) -> bool {
-        match ending {
-            // A status of 2 says that the host is off.
-            Ending::Exited(2) if self.action == "status" => false,
-            Ending::Exited(code) => *code != 0,
-            Ending::Signalled(_) => true,
-            Ending::TimedOut | Ending::Aborted | Ending::NotStarted(_) => false,
-        }
+        matches!(ending, Ending::Exited(_) | Ending::Signalled(_)) && !self.is_answered(ending)
     }
 }
 
-fn unasked(ending: Ending, started: Instant) -> Answer {
-    let (stdout, stderr) = (Vec::new(), Vec::new());
-    Finished { ending, stdout, stderr, elapsed: started.elapsed() }.into()
+async fn expiry(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
+}
+
+fn unasked(ending: Ending) -> Answer {
+    Finished { ending, stdout: Vec::new(), stderr: Vec::new(), elapsed: Duration::ZERO }.into()
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::FenceDevice;
+use super::{FenceDevice, Purpose};
 use crate::Lrm;
 use crate::stonith::{HostCheck, host_check};
 
@@ -86,7 +86,7 @@ impl Lrm {
             return survey;
         }
         for node in nodes {
-            match self.can_fence(device, node, limit).await {
+            match self.covers(Purpose::Check, device, node, limit).await {
                 Ok(true) => survey.hosts.push(node.clone()),
                 Ok(false) => {}
                 Err(reason) => survey.doubts.push(Doubt { node: node.clone(), reason }),

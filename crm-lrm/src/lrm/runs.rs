@@ -35,6 +35,15 @@ impl Running {
     fn is_watched_by(&self, aborted: &watch::Receiver<Abort>) -> bool {
         self.abort.subscribe().same_channel(aborted)
     }
+
+    fn is_late(&self) -> bool {
+        // The timeout of a device's start or monitor does not run while it gives way to a fencing.
+        let may_be_giving_way = self.operation.agent.class == "stonith"
+            && self.operation.action != "stop"
+            && *self.abort.borrow() == Abort::No;
+
+        !may_be_giving_way && self.started.elapsed() > calls::effective_timeout(&self.operation)
+    }
 }
 
 /// Performs effects until the daemon has gone.
@@ -78,8 +87,7 @@ pub(super) fn enforce_deadlines(shared: &Arc<Shared>, results: &mpsc::WeakSender
 
 fn fail_overdue(state: &mut State, now: Moment) {
     let is_overdue = |_: &CallId, run: &mut Running| {
-        run.late_checks +=
-            u32::from(run.started.elapsed() > calls::effective_timeout(&run.operation));
+        run.late_checks += u32::from(run.is_late());
         run.late_checks > LATE_CHECKS
     };
     for (call, run) in state.runs.extract_if(.., is_overdue) {

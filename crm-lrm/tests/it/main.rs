@@ -8,6 +8,7 @@ mod classes;
 mod executor_suite;
 mod leftovers;
 mod nasty;
+mod precedence;
 mod resident;
 mod systemd;
 mod trial;

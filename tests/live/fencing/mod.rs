@@ -5,6 +5,7 @@
 //! package `drbd-utils`, or of a directory into which it was unpacked, which `CRM_DRBD_UTILS` names.
 
 mod answers;
+mod orphans;
 mod outlet;
 
 use std::path::PathBuf;
@@ -33,6 +34,8 @@ const OF_DEVICES: &[Scene] = &[
     scene("a_device_that_does_not_reset_its_node_is_disproved", outlet::is_disproved),
     scene("a_survivor_powers_its_peer_on_after_its_own_reboot", outlet::powers_on_after_a_reboot),
 ];
+
+const OF_ONE_NODE: &[Scene] = &[scene("no_agent_outlives_its_daemon", orphans::scene)];
 
 const WITH_HANDLERS: &[Scene] = &[
     scene("drbd_has_its_peer_fenced", stonith),
@@ -67,6 +70,7 @@ pub fn cases() -> Vec<Case> {
     let handlers = || if unpacked().is_some() { Ok(()) } else { skip::files(&[HANDLER]) };
     let mut cases = stage::cases(SCENES, make);
     cases.extend(stage::cases(OF_DEVICES, || make_for(&HOSTS[..2])));
+    cases.extend(stage::cases(OF_ONE_NODE, || make_for(&HOSTS[..1])));
     cases.extend(WITH_HANDLERS.iter().map(|scene| scene.case(make, handlers)));
     cases.extend(OF_PAIR.iter().map(|scene| scene.case(|| make_for(&HOSTS[..2]), handlers)));
     cases

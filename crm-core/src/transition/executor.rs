@@ -402,8 +402,13 @@ fn is_migration(action: &Action) -> bool {
 
 /// The nodes against whose limits an action counts. As in Pacemaker's controller, a resource operation counts on the
 /// member that executes it, and each half of a migration also counts on the migration's other node.
+///
+/// The operations of fence devices do not count. They wait while their device switches a node, and would hold up the
+/// recovery of that node's resources.
 fn loaded_nodes(action: &Action) -> impl Iterator<Item = &str> {
-    if action.kind != ActionKind::RscOp {
+    let is_of_device =
+        action.resource.as_ref().is_some_and(|resource| resource.agent.class == "stonith");
+    if action.kind != ActionKind::RscOp || is_of_device {
         return [None, None].into_iter().flatten();
     }
 
@@ -420,6 +425,7 @@ fn loaded_nodes(action: &Action) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::super::graph::tests::action;
+    use super::super::graph::{AgentRef, ResourceRef};
     use super::super::{NodeRef, Presence};
     use super::*;
 
@@ -605,6 +611,21 @@ mod tests {
         e.finish(first[0], Ending::Done);
         assert_eq!(e.start_ready(), []);
         assert!(e.is_finished() && !e.has_work());
+    }
+
+    #[test]
+    fn the_start_of_a_fence_device_leaves_room_for_a_service() {
+        let mut e = executor(3, &[], |a| {
+            let class = if a.id.0 == 1 { "stonith" } else { "ocf" };
+            let agent = AgentRef { class: class.into(), ..AgentRef::default() };
+            a.resource = Some(ResourceRef { id: format!("r{}", a.id.0), long_id: None, agent });
+            a.node = Some(NodeRef { id: "x".into(), name: "x".into() });
+        });
+        e.limits.node = 1;
+
+        let started = e.start_ready();
+
+        assert_eq!(ids(&e, &started), [1, 2]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod coincidences;
 mod cold_starts;
 mod coverage;
 mod dampening;
+mod device_failures;
 mod digest;
 mod durability;
 pub mod edits;

@@ -19,7 +19,9 @@ use crm_core::model::status::planning;
 
 use super::Code::{Daemon, DaemonOnly, Shared};
 use super::Stage::{self, Input, Omit, Order, Revise, State};
-use super::{Rule, absent, busy, failed_stops, maintenance, probes, quorum, removals, switchover};
+use super::{
+    Rule, absent, busy, devices, failed_stops, maintenance, probes, quorum, removals, switchover,
+};
 
 const fn rule(name: &'static str, summary: &'static str, stage: Stage) -> Rule {
     Rule { name, summary, stage }
@@ -58,6 +60,11 @@ pub static RULES: &[Rule] = &[
         "declared-secrets",
         "an executor learns which parameters were declared as secrets",
         Input(DaemonOnly(|_, input| crm_core::redact::declared::tell_executors(input))),
+    ),
+    rule(
+        "expiring-device-failures",
+        "a fence device that has failed is tried again after a minute",
+        Input(Shared(devices::expire_failures)),
     ),
     rule(
         "held-resources",

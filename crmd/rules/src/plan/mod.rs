@@ -14,6 +14,7 @@ mod absent;
 mod busy;
 mod daemon;
 mod dependencies;
+mod devices;
 mod failed_stops;
 mod holding;
 mod list;

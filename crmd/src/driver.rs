@@ -31,6 +31,7 @@ mod node_queries;
 mod observer;
 mod output;
 mod planner;
+mod refusal;
 mod supervision;
 mod violations;
 
@@ -303,7 +304,7 @@ impl Driver {
         let Parts { configuration, disk, disk_probe, executor, .. } = &self.parts;
         let node = self.controller.local_name();
 
-        let mut troubles = configuration.troubles();
+        let mut troubles = configuration.troubles(&node);
         troubles.extend(disk_probe.trouble(&node));
         troubles.extend(disk.trouble(&node));
         troubles.extend(self.late_plan.clone());
@@ -464,7 +465,12 @@ impl Driver {
             Effect::QueryPower(query) => parts.fencer.query(*query),
 
             // The scheduler.
-            Effect::Plan { generation, cib, now_s } => parts.planner.start(generation, cib, now_s),
+            Effect::Plan { generation, mut cib, now_s } => {
+                if parts.group.engine().is_refused() {
+                    refusal::confine(&mut cib, &controller.local_name());
+                }
+                parts.planner.start(generation, cib, now_s);
+            }
             Effect::KeepInput { generation, series, number } => {
                 if let Some((cib, now_s)) = parts.planner.take_input(generation) {
                     parts.events.save_scheduler_input(series, number, now_s, cib);

@@ -69,6 +69,11 @@ pub trait Engine: Send + Sync {
         Vec::new()
     }
 
+    /// Whether a peer has refused this node as a copy of another machine. It never has quorum again.
+    fn is_refused(&self) -> bool {
+        false
+    }
+
     /// How soon the other members may exclude this node if its process stops running now.
     fn time_to_exclusion(&self) -> Duration;
 

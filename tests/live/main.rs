@@ -5,6 +5,7 @@ mod addresses;
 mod advice;
 mod announcements;
 mod conditions;
+mod copies;
 mod day_two;
 mod devices;
 mod fencing;
@@ -43,6 +44,7 @@ const SUITES: &[Suite] = &[
     ("addresses", addresses::cases),
     ("advice", advice::cases),
     ("announcements", announcements::cases),
+    ("copies", copies::cases),
     ("day_two", day_two::cases),
     ("devices", devices::cases),
     ("fencing", fencing::cases),

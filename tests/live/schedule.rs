@@ -11,6 +11,7 @@ const SLOW: &[(&str, u16)] = &[
     ("announcements::clients_return_after_a_healed_split", 50),
     ("members::a_remote_node_joins_fails_and_is_revoked", 50),
     ("histories::histories_of_two_nodes_with_sbd", 45),
+    ("copies::a_copy_is_refused_until_it_is_made_to_replace_the_original", 45),
     ("shell_live::a_daemon_that_does_not_answer_a_commit_is_not_waited_for_for_ever", 35),
     ("day_two::every_command_acts_on_every_kind_of_resource", 35),
     ("lab_tool::chaos_finds_a_split_brain_and_prints_how_to_replay_it", 30),

@@ -92,7 +92,7 @@ codes! {
     NodeRefused "node-refused" Critical Node
         "The node runs a release before 0.5, so newer nodes do not form a cluster with it.";
     NodeDuplicated "node-duplicated" Critical Node
-        "Two machines use the node's ID, as after a virtual machine was cloned.";
+        "Two machines use the node's ID, as after a virtual machine was cloned. The newcomer is refused, and runs no resources.";
     ResourcesNotManaged "resources-not-managed" Critical Cluster
         "No resource is started, stopped or recovered: the scheduler has failed, or fencing is disabled on the Corosync engine, which also suspends monitoring.";
     ResourceStopped "resource-stopped" Critical Resource

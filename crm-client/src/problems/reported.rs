@@ -77,9 +77,14 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             "they become final when the nodes that are offline or have a failed disk store them too".into(),
         ),
         T::Twin { node } => {
-            let help =
-                "power the copy off, then check where the resources run: 'crm resource refresh'";
+            let help = "power off the machine on which 'crm status' says that it is refused as a copy";
             (Code::NodeDuplicated, node, help.into())
+        }
+        T::Copy { node } => {
+            let help = format!(
+                "power this machine off. If it is to replace the other {node}, power that one off, point the fence devices to this one, and run 'crm cluster restart' here"
+            );
+            (Code::NodeDuplicated, node, help)
         }
         T::FilesDiffer { node, .. } => (
             Code::FilesDiffer,

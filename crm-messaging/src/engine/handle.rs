@@ -65,6 +65,8 @@ pub(super) struct Shared {
     stats: Mutex<Stats>,
     /// For the client of a quorum device.
     pub(super) partition: watch::Sender<Option<Partition>>,
+    /// See [`Handle::is_refused`].
+    pub(super) is_refused: watch::Sender<bool>,
     /// Weight of the events that the layer above has not taken yet.
     pub(super) untaken: AtomicUsize,
     /// The newest view may act.
@@ -121,6 +123,7 @@ impl Shared {
             space: Notify::new(),
             stats: Mutex::default(),
             partition: watch::Sender::new(None),
+            is_refused: watch::Sender::new(false),
             untaken: AtomicUsize::new(0),
             quorate: AtomicBool::new(false),
             dead_after: AtomicU64::new(0),
@@ -344,6 +347,17 @@ impl Handle {
     /// Whether the newest view has quorum, also if the layer above has not taken it yet.
     pub fn is_quorate(&self) -> bool {
         self.shared.quorate.load(Ordering::Relaxed)
+    }
+
+    /// Whether a peer has refused this node as a copy of another machine. It never has quorum again.
+    pub fn is_refused(&self) -> bool {
+        *self.shared.is_refused.borrow()
+    }
+
+    /// Completes when this node [is refused](Handle::is_refused).
+    pub async fn refusal(&self) {
+        // The wait cannot fail, because this handle keeps the sender.
+        let _ = self.shared.is_refused.subscribe().wait_for(|is_refused| *is_refused).await;
     }
 
     /// How long a node may be silent without being lost.

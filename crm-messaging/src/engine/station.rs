@@ -5,6 +5,7 @@
 //! [`Outside`], so that the simulation in `crm_sim::ring` runs the same code as the daemon.
 
 mod batch;
+mod copies;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,6 +14,7 @@ use bytes::{Bytes, BytesMut};
 
 pub(super) use self::batch::BATCH;
 use self::batch::{Batch, Route};
+use self::copies::Announcer;
 use super::clock::Clock;
 use super::stats::PeerStats;
 use super::troubles::Trouble;
@@ -33,6 +35,10 @@ pub trait Outside {
     fn multicast(&mut self, link: usize, packets: &[u8], segment: usize);
     /// This node's memory was restored from a snapshot. No peer will listen to it before it has started anew.
     fn restored(&mut self);
+    /// A peer has refused this node as a copy of another machine. The view without quorum follows.
+    fn refused(&mut self);
+    /// Tells the network that this node's addresses belong to this machine.
+    fn announce(&mut self);
     /// Does what the ring asks for; [`Effect::Send`] never comes here.
     fn effect(&mut self, effect: Effect);
     /// Stores who counts for quorum. When that is done, the ring's register is to be told.
@@ -96,6 +102,7 @@ pub struct Station {
     multicast: Vec<usize>,
     listeners: Listeners,
     batch: Batch,
+    announcer: Announcer,
     /// When the thread woke up last.
     now: Time,
     /// The node list of which the layer above knows that it counts.
@@ -134,6 +141,7 @@ impl Station {
             multicast,
             listeners: Listeners::default(),
             batch: Batch::default(),
+            announcer: Announcer::default(),
             now: Time::default(),
             tell_at: Time::default(),
             ask_at: Time::default(),
@@ -152,11 +160,12 @@ impl Station {
     /// Does what is left to do before the thread sleeps. Returns for how long there is nothing then,
     /// at most `limit`.
     pub fn rest(&mut self, limit: Option<Duration>, out: &mut dyn Outside) -> Duration {
-        let hello_at = self.sessions.tick(self.now);
+        let is_refused = self.ring.is_refused();
+        let hello_at = if is_refused { None } else { self.sessions.tick(self.now) };
         self.send_hellos(out);
         self.perform(out);
         self.tell_who_counts(out);
-        let tell_at = (self.links > 1).then_some(self.tell_at);
+        let tell_at = (self.links > 1 && !is_refused).then_some(self.tell_at);
         // Links are measured when the thread is awake for something else, such as the next probe.
         let others = hello_at.into_iter().chain(tell_at);
         let rest = others.fold(self.ring.deadline(), Time::min).since(self.now);
@@ -191,6 +200,9 @@ impl Station {
 
     /// As [`Station::receive`], for what has come to the multicast or broadcast address of a link.
     pub fn receive_multicast(&mut self, link: usize, packets: &mut [u8], segment: usize) {
+        if self.ring.is_refused() {
+            return;
+        }
         for packet in packets.chunks_mut(segment.max(1)) {
             // Own packets come back here, and other clusters may use the address: that is no trouble.
             let Ok(Some(opened)) = self.sessions.open(packet, self.now) else { continue };
@@ -204,7 +216,11 @@ impl Station {
                     let taken = self.ring.multicast_packet(Bytes::copy_from_slice(body));
                     self.counts.malformed += u64::from(taken.is_err());
                 }
-                Content::Links(_) | Content::Ask(_) | Content::Answer(_) | Content::Restored => {}
+                Content::Links(_)
+                | Content::Ask(_)
+                | Content::Answer(_)
+                | Content::Restored
+                | Content::Refused => {}
             }
         }
     }
@@ -215,8 +231,13 @@ impl Station {
         if self.ring.deadline() <= self.now {
             self.ring.tick(self.now);
         }
-        self.tell_links(out);
-        self.ask_peers(out);
+        if self.ring.is_refused() {
+            self.send_notices(out);
+        } else {
+            self.tell_links(out);
+            self.ask_peers(out);
+            self.announce(out);
+        }
         self.perform(out);
     }
 
@@ -233,6 +254,7 @@ impl Station {
         }
         for effect in effects {
             match effect {
+                Effect::Send { .. } if self.ring.is_refused() => {}
                 Effect::Send { to, body } => self.enqueue(&to, &body, out),
                 effect => out.effect(effect),
             }
@@ -348,6 +370,9 @@ impl Station {
     ) {
         let now = self.now;
         self.counts.packets_in += 1;
+        if self.ring.is_refused() {
+            return;
+        }
         match self.sessions.open(packet, now) {
             Ok(Some(opened)) => {
                 self.counts.opened += 1;
@@ -359,6 +384,12 @@ impl Station {
                     Content::Ask(number) => self.send_echo(from, link, true, number, out),
                     Content::Answer(number) => self.echoes.answered(from, link, number, now),
                     Content::Restored => out.restored(),
+                    Content::Refused => {
+                        self.ring.on_refusal(from, now);
+                        if self.ring.is_refused() {
+                            out.refused();
+                        }
+                    }
                     // It proves something only if it has come by multicast.
                     Content::Beacon(_) => {}
                     // It says how things stood before those that came already.

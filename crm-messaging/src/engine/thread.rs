@@ -1,6 +1,7 @@
 //! The ring's thread: waits for packets, work or time, tells the [`Station`], and does what it says.
 
 mod addresses;
+mod arp;
 mod carrier;
 mod device;
 mod report;
@@ -25,7 +26,7 @@ use super::station::{Station, Wiring};
 use super::troubles::Troubles;
 use super::{EngineConfig, Nodes, StartError, sys};
 use crate::group::{Event, NodeId};
-use crate::link::{OVERHEAD, Sessions, system_random};
+use crate::link::{Boot, OVERHEAD, Sessions, system_random};
 use crate::quorum::{Claim, Register};
 use crate::totem::{RingConfig, Time};
 
@@ -76,8 +77,14 @@ impl Driver {
         let own = me.map(|node| node.addresses.clone()).unwrap_or_default();
         let links = Wires::open(&own)?;
         let name = &config.cluster_name;
-        let sessions =
-            Sessions::new(config.local, name, config.key, ids.into_iter(), system_random())?;
+        let sessions = Sessions::new(
+            config.local,
+            boot(),
+            name,
+            config.key,
+            ids.into_iter(),
+            system_random(),
+        )?;
         let (first_ring, reserved) =
             disk::load(&config.state_dir, config.last_ring, SystemTime::now())?;
         let known = disk::load_electorates(&config.state_dir)?;
@@ -356,6 +363,21 @@ impl Wires {
         self.events.push(Event::Failed(why));
         self.up = false;
     }
+}
+
+/// This boot. Containers may share the kernel's boot ID, but those that have the same address differ in their network
+/// namespace.
+fn boot() -> Boot {
+    let read = || -> std::io::Result<String> {
+        let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
+        let namespace = std::fs::read_link("/proc/self/ns/net")?;
+        Ok(format!("{id} {}", namespace.display()))
+    };
+    // Without them, every start counts as another boot.
+    let name = read().unwrap_or_else(|_| format!("{:?}", SystemTime::now()));
+
+    let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
+    Boot(digest.as_ref().first_chunk().copied().unwrap_or_default())
 }
 
 /// The time since the machine has booted. Unlike `Instant` it goes on during a suspend, which is a pause like any other.

@@ -78,6 +78,8 @@ pub(super) enum Kind {
     Beacon = 4,
     /// How far a session of the receiver is known to have counted.
     Counted = 5,
+    /// A session is refused, because another machine has its node ID. It is the receiver's, or the sender's own.
+    Refused = 6,
 }
 
 /// The fields of the header, apart from the constant ones.
@@ -109,7 +111,7 @@ impl Header {
 
     /// The header of a packet of this cluster. Nothing in it is authenticated yet.
     pub(super) fn read(packet: &[u8], cluster: ClusterTag) -> Result<Header, Reject> {
-        use Kind::{Beacon, Counted, Data, Echo, Hello, Links};
+        use Kind::{Beacon, Counted, Data, Echo, Hello, Links, Refused};
         if packet.len() < HEADER + TAG || packet[..2] != MAGIC {
             return Err(Reject::Foreign);
         }
@@ -123,7 +125,7 @@ impl Header {
             return Err(Reject::Cluster(from));
         }
 
-        let kinds = [Data, Hello, Links, Echo, Beacon, Counted];
+        let kinds = [Data, Hello, Links, Echo, Beacon, Counted, Refused];
         let kind = *kinds.get(usize::from(packet[3] & !SALTED)).ok_or(Reject::Unlisted)?;
         let salt = (packet[3] & SALTED != 0).then(|| field(packet, 16 + MARK_AT));
         let session = field(packet, 16);

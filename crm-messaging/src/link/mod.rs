@@ -3,6 +3,7 @@
 mod echo;
 mod header;
 mod hello;
+mod keys;
 mod multicast;
 mod paths;
 mod replay;
@@ -12,6 +13,7 @@ mod twin;
 
 pub use echo::{ASK_EVERY, Echoes, Quality};
 pub use header::Reject;
+pub use hello::Boot;
 pub use multicast::Listeners;
 pub use paths::Paths;
 pub use session::{Content, Opened, Random, Sessions, system_random};

@@ -11,14 +11,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, UnboundKey};
-use ring::hkdf::{self, HKDF_SHA256};
+use ring::aead::{Aad, LessSafeKey};
 use ring::rand::{SecureRandom, SystemRandom};
 
 use super::header::{ClusterTag, HEADER, Header, Kind, Reject, Salt, SessionId, TAG, field};
-use super::hello::{Challenge, Hello};
+use super::hello::{Boot, Challenge, Hello};
+use super::keys::{decrypt, derive, derive_all};
 use super::replay::ReplayWindow;
-use super::twin::OtherSession;
+use super::twin::Claimants;
 use crate::config::{AuthKey, Keyring};
 use crate::group::NodeId;
 use crate::totem::{Incarnation, Time};
@@ -76,6 +76,8 @@ pub enum Content<'a> {
     /// The sender has had packets of this session that this node has not sent yet: its memory was restored from a
     /// snapshot.
     Restored,
+    /// The sender refuses this session, because it hears another machine with the same node ID.
+    Refused,
 }
 
 struct Session {
@@ -88,10 +90,9 @@ struct Session {
 struct Peer {
     /// Sessions that a newer one has replaced. They are never accepted again.
     past: VecDeque<SessionId>,
-    /// The last of these that has answered a challenge, and so still runs.
-    twin: Option<SessionId>,
-    /// The latest session other than the accepted one from which a packet has arrived.
-    other: Option<OtherSession>,
+    /// The last of these that has answered a challenge, and so runs again.
+    revived: Option<SessionId>,
+    claimants: Claimants,
     /// What this peer must answer before a session of it is accepted.
     challenge: Challenge,
     accepted: Option<Session>,
@@ -105,14 +106,12 @@ struct Peer {
 
 impl Peer {
     /// Accepts the session of this hello, which replaces any earlier one.
-    fn accept(&mut self, hello: &Header, keys: Vec<LessSafeKey>, now: Time) {
+    fn accept(&mut self, hello: &Header, boot: Boot, keys: Vec<LessSafeKey>, now: Time) {
         if let Some(replaced) = self.accepted.take() {
             self.past.truncate(PAST - 1);
             self.past.push_front(replaced.id);
-
-            let counters = (replaced.window.highest(), hello.counter);
-            self.other = Some(OtherSession::new(replaced.id, counters, now));
         }
+        self.claimants.on_accepted(boot, now);
 
         let window = ReplayWindow::after(hello.counter);
         self.accepted = Some(Session { id: hello.session, keys, window });
@@ -122,6 +121,7 @@ impl Peer {
 /// The sessions of this node and its peers.
 pub struct Sessions {
     me: NodeId,
+    boot: Boot,
     secrets: Keyring,
     cluster: String,
     tag: ClusterTag,
@@ -154,6 +154,7 @@ impl Sessions {
     /// The system has no random bytes.
     pub fn new(
         me: NodeId,
+        boot: Boot,
         cluster: &str,
         secret: AuthKey,
         peers: impl Iterator<Item = NodeId>,
@@ -167,6 +168,7 @@ impl Sessions {
 
         let mut sessions = Sessions {
             me,
+            boot,
             secrets: Keyring { current: secret, others: Vec::new() },
             cluster: cluster.to_owned(),
             tag,
@@ -194,8 +196,8 @@ impl Sessions {
         for node in nodes.iter().filter(|n| **n != self.me && !self.peers.contains_key(n)) {
             let peer = Peer {
                 past: VecDeque::new(),
-                twin: None,
-                other: None,
+                revived: None,
+                claimants: Claimants::default(),
                 challenge: draw(&mut self.random)?,
                 accepted: None,
                 ask_at: Time::default(),
@@ -270,13 +272,19 @@ impl Sessions {
         self.seal_single(Kind::Beacon, None, true, &body)
     }
 
+    /// A sealed notice that this session is refused, and still runs.
+    pub fn seal_refused(&mut self, to: NodeId) -> Vec<u8> {
+        let id = self.id;
+        self.seal_single(Kind::Refused, Some(to), true, &id.0)
+    }
+
     /// Sends a silent peer the highest counter that has been received from it. If it was restored from a snapshot, all
     /// its packets are rejected as replays, and it has no other way to detect that.
     pub fn tell_counter(&mut self, node: NodeId) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         let accepted = peer.accepted.as_ref().map(|session| (session.id, session.window.highest()));
         // A session that has been replaced is over, whatever its counter.
-        let replaced = peer.twin.take().map(|id| (id, u64::MAX));
+        let replaced = peer.revived.take().map(|id| (id, u64::MAX));
 
         for (id, highest) in accepted.into_iter().chain(replaced) {
             let body = [id.0.as_slice(), &highest.to_le_bytes()].concat();
@@ -354,6 +362,13 @@ impl Sessions {
         let body = decrypt(&session.keys, &header, head, sealed)?;
         session.window.accept(header.counter);
 
+        // A session that another peer has refused must not keep the original out.
+        if is_notice_of_refusal(&header, body) {
+            self.twins.insert(header.from);
+        } else if session.window.highest() == header.counter {
+            peer.claimants.on_holder_packet(now);
+        }
+
         if header.kind == Kind::Hello {
             self.on_hello(&header, body, None, now);
             return Ok(None);
@@ -377,7 +392,11 @@ impl Sessions {
     ) -> Result<(), Reject> {
         let keys = derive_all(&self.secrets, &self.cluster, header.from, &header.session);
         let body = decrypt(&keys, header, head, sealed)?;
-        self.check_for_twin(header, now);
+        if is_notice_of_refusal(header, body) {
+            self.twins.insert(header.from);
+            return Ok(());
+        }
+        self.check_for_twin(header, body, now);
 
         if header.kind == Kind::Hello {
             self.on_hello(header, body, Some(keys), now);
@@ -389,17 +408,20 @@ impl Sessions {
         Err(Reject::Replayed)
     }
 
-    /// Records a twin if the session of this packet keeps counting beside the accepted one.
-    fn check_for_twin(&mut self, header: &Header, now: Time) {
+    /// Refuses the session of this packet if it keeps counting beside the accepted one.
+    fn check_for_twin(&mut self, header: &Header, body: &[u8], now: Time) {
         let Some(peer) = self.peers.get_mut(&header.from) else { return };
-        let Some(accepted) = &peer.accepted else { return };
 
-        let counters = (header.counter, accepted.window.highest());
-        let other =
-            peer.other.get_or_insert_with(|| OtherSession::new(header.session, counters, now));
-        if other.observe(header.session, counters, now) {
-            self.twins.insert(header.from);
+        // A replaced session that still runs is on a second machine, whatever its boot is.
+        let names_boot = header.kind == Kind::Hello && !peer.past.contains(&header.session);
+        let boot = Hello::read_boot(body).filter(|_| names_boot);
+        if !peer.claimants.on_contender_packet(header.session, header.counter, boot, now) {
+            return;
         }
+
+        self.twins.insert(header.from);
+        let refusal = self.seal_single(Kind::Refused, Some(header.from), true, &header.session.0);
+        self.hellos.push((header.from, refusal));
     }
 
     /// Interprets the body of an authentic packet. Returns `None` if it needs no action.
@@ -414,6 +436,7 @@ impl Sessions {
                 let (heard, _) = body.as_chunks();
                 Some(Content::Beacon(heard.contains(&self.me.0.to_le_bytes())))
             }
+            (Kind::Refused, _) => (body == self.id.0).then_some(Content::Refused),
             (Kind::Counted, _) => {
                 let highest = body.strip_prefix(&self.id.0)?.try_into().ok()?;
                 (u64::from_le_bytes(highest) > self.counter).then_some(Content::Restored)
@@ -430,15 +453,14 @@ impl Sessions {
         keys: Option<Vec<LessSafeKey>>,
         now: Time,
     ) {
-        let Some(hello) = Hello::read(body) else { return };
+        let Some((hello, boot)) = Hello::read(body).zip(Hello::read_boot(body)) else { return };
         let Some(peer) = self.peers.get_mut(&header.from) else { return };
-        let is_live = hello.answer == Some(peer.challenge);
+        let is_live = hello.answers(&peer.challenge);
 
-        // A replaced session that is still live belongs to a second machine.
+        // A replaced session that is still live was restored from a snapshot, or runs on a second machine.
         if peer.past.contains(&header.session) {
             if is_live {
-                self.twins.insert(header.from);
-                peer.twin = Some(header.session);
+                peer.revived = Some(header.session);
             }
             self.prompt(header, now);
             return;
@@ -449,8 +471,10 @@ impl Sessions {
             && let Ok(next_challenge) = draw(&mut self.random)
         {
             peer.challenge = next_challenge;
-            peer.accept(header, keys, now);
-            self.acquainted = true;
+            if peer.claimants.admits(header.session, boot, now) {
+                peer.accept(header, boot, keys, now);
+                self.acquainted = true;
+            }
         }
 
         if let Some(their_challenge) = hello.challenge {
@@ -479,7 +503,7 @@ impl Sessions {
     }
 
     fn queue_hello(&mut self, to: NodeId, hello: Hello, salted: bool) {
-        let packet = self.seal_single(Kind::Hello, Some(to), salted, &hello.bytes());
+        let packet = self.seal_single(Kind::Hello, Some(to), salted, &hello.bytes(self.boot));
         self.hellos.push((to, packet));
     }
 
@@ -509,7 +533,7 @@ impl Sessions {
         std::mem::take(&mut self.acquainted)
     }
 
-    /// The nodes whose ID two machines have used since the last call. The machine that started first is ignored.
+    /// The nodes whose ID two machines have used since the last call.
     pub fn take_twins(&mut self) -> BTreeSet<NodeId> {
         std::mem::take(&mut self.twins)
     }
@@ -518,6 +542,11 @@ impl Sessions {
     pub fn take_hellos(&mut self) -> Vec<(NodeId, Vec<u8>)> {
         std::mem::take(&mut self.hellos)
     }
+}
+
+/// Whether the sender of a packet reports that its own session is refused.
+fn is_notice_of_refusal(header: &Header, body: &[u8]) -> bool {
+    header.kind == Kind::Refused && body == header.session.0
 }
 
 fn incarnation(session: &SessionId) -> Incarnation {
@@ -529,50 +558,6 @@ fn draw<const N: usize>(random: &mut Random) -> std::io::Result<[u8; N]> {
     let mut bytes = [0; N];
     random(&mut bytes)?;
     Ok(bytes)
-}
-
-/// Decrypts a packet in place with whichever key authenticates it.
-fn decrypt<'a>(
-    keys: &[LessSafeKey],
-    header: &Header,
-    head: &[u8],
-    content: &'a mut [u8],
-) -> Result<&'a [u8], Reject> {
-    // A failed attempt overwrites the content. Outside a rotation there is no second attempt, and no copy.
-    let sealed = (keys.len() > 1).then(|| content.to_vec());
-    for key in keys {
-        let opened = key.open_in_place(header.nonce(), Aad::from(head), content);
-        if let Ok(length) = opened.map(|body| body.len()) {
-            return Ok(&content[..length]);
-        }
-        if let Some(sealed) = &sealed {
-            content.copy_from_slice(sealed);
-        }
-    }
-    Err(Reject::Unauthentic(header.from))
-}
-
-fn derive_all(
-    secrets: &Keyring,
-    cluster: &str,
-    sender: NodeId,
-    session: &SessionId,
-) -> Vec<LessSafeKey> {
-    secrets.all().filter_map(|secret| derive(secret, cluster, sender, session)).collect()
-}
-
-fn derive(
-    secret: &AuthKey,
-    cluster: &str,
-    sender: NodeId,
-    session: &SessionId,
-) -> Option<LessSafeKey> {
-    let length = (cluster.len() as u64).to_le_bytes();
-    let sender = sender.0.to_le_bytes();
-    let info = [b"crm ring 1".as_slice(), &length, cluster.as_bytes(), &sender];
-    let root = hkdf::Salt::new(HKDF_SHA256, &session.0).extract(secret.bytes());
-    let key = root.expand(&info, &AES_256_GCM).ok()?;
-    Some(LessSafeKey::new(UnboundKey::from(key)))
 }
 
 #[cfg(test)]

@@ -73,6 +73,8 @@ pub struct Register {
     left: BTreeSet<NodeId>,
     /// Outdated nodes could have quorum without this one.
     yields: bool,
+    /// This node is refused as a copy of another machine.
+    is_refused: bool,
 
     // The quorum device.
     device: device::Device,
@@ -118,6 +120,7 @@ impl Register {
             view: None,
             rules_changed: false,
             yields: false,
+            is_refused: false,
             others: BTreeMap::new(),
             left: BTreeSet::new(),
             device: device::Device::default(),
@@ -205,6 +208,16 @@ impl Register {
         self.yields
     }
 
+    /// Forbids every later view, because another machine has this node's vote.
+    pub fn refuse(&mut self) {
+        self.is_refused = true;
+    }
+
+    /// See [`Register::refuse`].
+    pub fn is_refused(&self) -> bool {
+        self.is_refused
+    }
+
     /// Whether these nodes win an electorate, or lack only voters that are confirmed as off.
     fn wins(&self, electorate: &Electorate, members: &BTreeSet<NodeId>, claimed: bool) -> bool {
         let is_accounted_for = |node| members.contains(node) || self.off.contains(node);
@@ -221,6 +234,10 @@ impl Register {
         // Larger numbers would be read as the weights that override the count.
         if !invariant!(votes < ASSENT && expected < ASSENT, "too many votes") {
             return self.ballot_of(0, VETO);
+        }
+
+        if self.is_refused {
+            return self.ballot_of(votes, expected + VETO);
         }
 
         // A new node abstains, and so leaves the decision to the members that know the electorate.
@@ -270,7 +287,7 @@ impl Register {
 
     /// Whether these nodes win every electorate that may be in force. `claimed`: they have the device's vote.
     fn wins_all(&self, members: &BTreeSet<NodeId>, claimed: bool) -> bool {
-        if self.is_new() || self.yields {
+        if self.is_new() || self.yields || self.is_refused {
             return false;
         }
 

@@ -68,6 +68,7 @@ mod parts;
 mod pauses;
 mod probe;
 mod recovery;
+mod refusal;
 mod relist;
 mod resume;
 mod ring;

@@ -132,7 +132,9 @@ troubles! {
     /// Commits have been accepted that are not on enough disks to be acknowledged.
     Provisional { place: String } = "the latest configuration changes are provisional: they are stored {place}";
     /// Two machines use the ID of one node.
-    Twin { node: String } = "two machines claim to be {node}, and each may run its resources";
+    Twin { node: String } = "two machines claim to be {node}, and the newcomer is refused";
+    /// This machine is the one that is refused.
+    Copy { node: String } = "this machine is refused as a copy of {node}, and runs no resources: the cluster hears another {node}";
     /// A node has two paths for its configuration or its key, and the files differ.
     FilesDiffer { node: String, own: String, other: String } = "on {node}, the file {other} differs from {own}";
     /// A daemon has violated invariants at these source locations since it started.

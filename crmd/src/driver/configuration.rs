@@ -75,11 +75,12 @@ impl Configuration {
     }
 
     /// Problems with the key, with the files, and with the identity of a node.
-    pub(super) fn troubles(&self) -> Vec<Trouble> {
+    pub(super) fn troubles(&self, local_name: &str) -> Vec<Trouble> {
         let twins =
             self.engine.twins().into_iter().filter_map(|node| self.in_force.conf().node(node));
         twins
             .map(|node| Trouble::Twin { node: node.name.clone() })
+            .chain(self.engine.is_refused().then(|| Trouble::Copy { node: local_name.into() }))
             .chain(self.keys.problems())
             .collect()
     }

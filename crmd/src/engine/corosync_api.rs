@@ -191,6 +191,10 @@ impl Engine for Layer {
         self.inner.twins()
     }
 
+    fn is_refused(&self) -> bool {
+        self.inner.is_refused()
+    }
+
     fn time_to_exclusion(&self) -> Duration {
         self.inner.time_to_exclusion()
     }

@@ -25,10 +25,18 @@ pub fn start(config: EngineConfig, device: Option<Follower>) -> Result<Connectio
     let (handle, events) = engine::start(config)?;
     let device = device.map(|device| {
         let client = Witness { reports: device.report(), yields: device.yielding() };
-        tokio::spawn(device.run(handle.clone()));
+        tokio::spawn(follow_device(device, handle.clone()));
         Box::new(client) as Box<dyn DeviceClient>
     });
     Ok(Connection { engine: Arc::new(handle), events: Box::new(events), device })
+}
+
+/// Runs the device's client, but not on a refused copy, which would compete for the original's place at the device.
+async fn follow_device(device: Follower, ring: Handle) {
+    tokio::select! {
+        () = device.run(ring.clone()) => {}
+        () = ring.refusal() => {}
+    }
 }
 
 impl Engine for Handle {
@@ -54,6 +62,10 @@ impl Engine for Handle {
 
     fn twins(&self) -> Vec<NodeId> {
         self.with_stats(|stats| stats.twins.clone())
+    }
+
+    fn is_refused(&self) -> bool {
+        Handle::is_refused(self)
     }
 
     fn time_to_exclusion(&self) -> Duration {

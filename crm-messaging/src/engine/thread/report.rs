@@ -29,8 +29,8 @@ fn words(node: NodeId, name: &str, trouble: Trouble) -> String {
              through release 0.5, or stop the cluster and upgrade all nodes"
         ),
         Trouble::Twin => format!(
-            "two machines claim to be {name} (node number {node}): stop one of them, or give it a number and an \
-             address of its own"
+            "two machines claim to be {name} (node number {node}), and the newcomer is refused: power the \
+             copy off, or give it a number and an address of its own"
         ),
         Trouble::Size => format!(
             "large packets of {name} do not arrive here: set `netmtu` in cluster.conf to what the \

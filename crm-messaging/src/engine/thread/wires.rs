@@ -15,7 +15,7 @@ use super::super::net::{Group, Link};
 use super::super::peers::Peers;
 use super::super::station::Outside;
 use super::addresses::{Own, Presence};
-use super::carrier;
+use super::{arp, carrier};
 use crate::address::is_missing;
 use crate::config::Multicast;
 use crate::group::{Event, ListId, NodeId, Silence};
@@ -67,6 +67,14 @@ impl Outside for Wires {
         let why = "this machine was restored from a snapshot, so the daemon's state is out of date; \
              the node rejoins when the daemon restarts";
         self.give_up(why.to_owned());
+    }
+
+    fn refused(&mut self) {
+        self.shared.is_refused.send_replace(true);
+    }
+
+    fn announce(&mut self) {
+        arp::announce(self.own.iter().map(|own| own.address.ip()));
     }
 
     fn effect(&mut self, effect: Effect) {

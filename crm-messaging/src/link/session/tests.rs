@@ -3,8 +3,8 @@ use proptest::prelude::*;
 
 fn node(id: u32, cluster: &str, key: u8) -> Sessions {
     let key = AuthKey::new(vec![key; 32]).unwrap();
-    Sessions::new(NodeId(id), cluster, key, [NodeId(1), NodeId(2)].into_iter(), system_random())
-        .unwrap()
+    let peers = [NodeId(1), NodeId(2)].into_iter();
+    Sessions::new(NodeId(id), Boot([1; 4]), cluster, key, peers, system_random()).unwrap()
 }
 
 fn at(millis: u64) -> Time {
@@ -107,20 +107,31 @@ fn a_lost_last_hello_is_made_up_for() {
 }
 
 #[test]
-fn two_machines_with_one_number_are_noticed_and_the_newer_one_stays() {
+fn of_two_machines_with_one_number_the_newer_one_is_refused() {
     let (mut a, mut b) = (node(1, "c", 1), node(2, "c", 1));
     talk(&mut a, &mut b, at(0));
-    let mut clone = node(1, "c", 1);
-    talk(&mut clone, &mut b, at(100));
-    assert!(b.take_twins().is_empty());
-    for turn in 2..6 {
-        let mut packet = sealed(&mut a, b"me too");
-        assert_eq!(b.open(&mut packet, at(turn * 100)), Err(Reject::Replayed));
-        talk(&mut a, &mut b, at(turn * 100 + 50));
+    let mut copy = Sessions { boot: Boot([2; 4]), ..node(1, "c", 1) };
+    for millis in [100, 200, 300, 400] {
+        assert!(b.take_twins().is_empty());
+        assert!(b.open(&mut sealed(&mut a, b"x"), at(millis)).unwrap().is_some());
+        talk(&mut copy, &mut b, at(millis));
+        assert_eq!(b.open(&mut sealed(&mut copy, b"x"), at(millis)), Err(Reject::Replayed));
     }
     assert_eq!(b.take_twins(), BTreeSet::from([NodeId(1)]));
-    let mut packet = sealed(&mut clone, b"x");
-    assert!(b.open(&mut packet, at(900)).unwrap().is_some());
+
+    // The refusal may reach either machine.
+    let (_, refusal) = b.take_hellos().remove(0);
+    assert_eq!(a.open(&mut refusal.clone(), at(400)), Ok(None));
+    assert_eq!(
+        copy.open(&mut refusal.clone(), at(400)).unwrap().unwrap().content,
+        Content::Refused
+    );
+
+    // It also holds when the original is silent.
+    for millis in [5000, 5100] {
+        assert_eq!(b.open(&mut sealed(&mut copy, b"x"), at(millis)), Err(Reject::Replayed));
+        talk(&mut copy, &mut b, at(millis));
+    }
 }
 
 /// Whether `a` learns from `b` that it was restored from a snapshot.
@@ -175,7 +186,8 @@ fn a_peer_that_knows_no_salt_can_prove_itself_and_is_heard() {
     let (_, challenge) = a.take_hellos().remove(0);
     assert_eq!(Header::read(&challenge, a.tag).unwrap().salt, None);
 
-    let answer = Hello { challenge: None, answer: Some(a.peers[&outdated.me].challenge) }.bytes();
+    let answer = Hello { challenge: None, answer: Some(a.peers[&outdated.me].challenge) };
+    let answer = answer.bytes(Boot::default());
     assert_eq!(a.open(&mut unsalted(&mut outdated, Kind::Hello, &answer), at(1)), Ok(None));
     let mut second = unsalted(&mut outdated, Kind::Data, b"y");
     assert_eq!(a.open(&mut second, at(2)).unwrap().unwrap().content, Content::Ring(b"y"));

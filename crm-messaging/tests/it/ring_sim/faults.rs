@@ -109,10 +109,11 @@ fn the_first_vanishes(world: &mut World) {
     }
 }
 
-fn run_seed(seed: u64) {
+fn run_seed(seed: u64, reboots: bool) {
     let mut world =
         World::with_links(seed, [5, 3, 5, 7, 2][seed as usize % 5], 1 + seed as usize / 5 % 2);
     world.record.late = Some(LATE);
+    world.reboots = reboots;
     // Nodes that have started already go on with unicast.
     world.multicast = world.rng.percent(40);
     if world.rng.percent(30) {
@@ -189,7 +190,13 @@ fn peace(world: &mut World) {
 
 #[test]
 fn rings_survive_random_faults() {
-    seeds::run(0..100, 25, run_seed);
+    seeds::run(0..100, 25, |seed| run_seed(seed, false));
+}
+
+/// Each start is a new boot, often at the very moment at which the previous one has ended.
+#[test]
+fn no_reboot_is_taken_for_a_copy() {
+    seeds::run(100..140, 5, |seed| run_seed(seed, true));
 }
 
 /// Many messages, some of which only few have; their sender dies, and then the first of the others that

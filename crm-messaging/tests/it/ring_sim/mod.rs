@@ -1,6 +1,7 @@
 //! Rings driven through faults from seeds, with invariants checked after every step.
 
 mod changes;
+mod copies;
 mod faults;
 mod figures;
 mod links;

@@ -24,6 +24,8 @@ pub(super) struct Done {
     pub effects: Vec<Effect>,
     /// Who counts for quorum, to be stored.
     pub texts: Vec<String>,
+    /// It has announced its address.
+    pub has_announced: bool,
 }
 
 impl Outside for Done {
@@ -37,6 +39,12 @@ impl Outside for Done {
 
     fn restored(&mut self) {
         panic!("a node believes that it was restored from a snapshot");
+    }
+
+    fn refused(&mut self) {}
+
+    fn announce(&mut self) {
+        self.has_announced = true;
     }
 
     fn effect(&mut self, effect: Effect) {

@@ -6,10 +6,11 @@ use std::time::Duration;
 use crm_messaging::config::AuthKey;
 use crm_messaging::engine::{Station, Wiring};
 use crm_messaging::group::NodeId;
-use crm_messaging::link::Sessions;
+use crm_messaging::link::{Boot, Sessions};
 use crm_messaging::quorum::{NodeList, QuorumConfig, QuorumOptions, Register};
 use crm_messaging::totem::{Effect, RESERVE, Ring, RingConfig, Time, Timing};
 
+use super::copies::Twin;
 use super::invariants::Record;
 use super::network::{Network, Packet};
 use super::node::{Done, Node, Nonsense};
@@ -22,11 +23,15 @@ pub struct World {
     /// For the test's own choices. Nothing else draws from it, so its faults do not depend on what the nodes send.
     pub rng: Rng,
     /// For the fate of packets, and for corrupting them.
-    packet_rng: Rng,
+    pub(super) packet_rng: Rng,
     /// For the delays of disks.
     pub(crate) disk_rng: Rng,
     /// Every machine, with its process if that runs.
     pub nodes: BTreeMap<NodeId, Option<Node>>,
+    /// Second machines with the ID and the address of a node.
+    pub copies: BTreeMap<NodeId, Twin>,
+    /// Every start from now on is in a new boot, instead of a restart of the daemon.
+    pub reboots: bool,
     /// The packets in flight, and the faults that they meet.
     pub network: Network,
     /// How many links each node has.
@@ -100,6 +105,8 @@ impl World {
             packet_rng: Rng::derive(seed, "ring packets"),
             disk_rng: Rng::derive(seed, "ring disks"),
             nodes: (1..=nodes).map(|id| (NodeId(id), None)).collect(),
+            copies: BTreeMap::new(),
+            reboots: false,
             network: Network::default(),
             links,
             multicast: false,
@@ -177,12 +184,23 @@ impl World {
         if self.nodes.get(&id).is_some_and(Option::is_some) {
             return;
         }
+        let node = self.new_node(id, self.reboots);
+        self.nodes.insert(id, Some(node));
+        self.say(|| format!("{id:?} starts"));
+        self.record.started(id);
+        self.with(id, |_, _| ());
+    }
+
+    /// A new process with the disk of this node.
+    pub(super) fn new_node(&mut self, id: NodeId, is_new_boot: bool) -> Node {
         let list = self.list(id);
         self.starts += 1;
+        let boot = Boot(if is_new_boot { self.starts as u32 } else { 0 }.to_le_bytes());
         let random = Rng::new(self.seed ^ self.starts << 32).into_random();
         let peers = || list.votes.keys().copied().filter(|node| *node != id);
         let key = AuthKey::new(vec![1; 32]).expect("it is long enough");
-        let sessions = Sessions::new(id, "sim", key, peers(), random).expect("random never fails");
+        let sessions =
+            Sessions::new(id, boot, "sim", key, peers(), random).expect("random never fails");
         let incarnation = sessions.incarnation();
         let first = self.disks.get(&id).copied().unwrap_or(1);
         self.disks.insert(id, first + self.ahead);
@@ -202,7 +220,7 @@ impl World {
         let wiring = Wiring { links: self.links, peers, every_link: false, multicast };
         let known = self.electorates.get(&id).and_then(|text| text.parse().ok());
         let register = Register::with_list(id, list, known);
-        let node = Node {
+        Node {
             station: Station::new(config, register, sessions, wiring),
             incarnation,
             begun: self.now,
@@ -214,11 +232,7 @@ impl World {
             writes: Vec::new(),
             taken: BTreeSet::new(),
             next: self.now,
-        };
-        self.nodes.insert(id, Some(node));
-        self.say(|| format!("{id:?} starts"));
-        self.record.started(id);
-        self.with(id, |_, _| ());
+        }
     }
 
     /// Ends a node's process without warning.
@@ -314,6 +328,8 @@ impl World {
                 act(ring, at);
             });
         let after = standing(&node.station.ring);
+        let is_refused = node.station.ring.is_refused();
+        assert!(!is_refused || self.copies.contains_key(&id), "{id:?} is refused, but has no copy");
         self.tampered |= self.nonsense > 0 || self.network.damage > 0;
         let counts = &node.station.counts;
         let strange = counts.foreign + counts.unauthentic + counts.malformed + counts.other_cluster;
@@ -332,9 +348,8 @@ impl World {
         self.follow(id, done);
     }
 
-    /// What a node has done has its effects.
-    fn follow(&mut self, id: NodeId, done: Done) {
-        let Done { sent, effects, texts } = done;
+    /// Packets of a node, or of its copy, enter the network.
+    pub(super) fn transmit(&mut self, id: NodeId, sent: Vec<(Option<NodeId>, usize, Vec<u8>)>) {
         for (to, link, bytes) in sent {
             self.network.bytes += bytes.len();
             let multicast = to.is_none();
@@ -356,6 +371,15 @@ impl World {
                 self.network.carry(packet(*to, bytes.clone()), self.now, &mut self.packet_rng);
             }
         }
+    }
+
+    /// What a node has done has its effects.
+    fn follow(&mut self, id: NodeId, done: Done) {
+        let Done { sent, effects, texts, has_announced } = done;
+        if has_announced && let Some(copy) = self.copies.get_mut(&id) {
+            copy.has_address = false;
+        }
+        self.transmit(id, sent);
         self.record.effects(id, &effects, self.now);
         let slow = if self.slow_disk.0 == id { self.slow_disk.1 } else { Duration::ZERO };
         for text in texts {
@@ -409,7 +433,8 @@ impl World {
 
     /// When the next thing happens.
     fn next_event(&self) -> Duration {
-        let nodes = self.nodes.values().flatten().map(|node| node.next);
+        let copies = self.copies.values().map(|copy| &copy.node);
+        let nodes = self.nodes.values().flatten().chain(copies).map(|node| node.next);
         nodes.chain(self.network.next()).min().unwrap_or(Duration::MAX).max(self.now)
     }
 
@@ -449,10 +474,12 @@ impl World {
     fn step(&mut self) {
         let now = self.now;
         while let Some(packet) = self.network.arrival(now) {
+            let Some(packet) = self.divert_to_copy(packet) else { continue };
             if let Some(Some(node)) = self.nodes.get_mut(&packet.to) {
                 node.arrive(packet, now);
             }
         }
+        self.step_copies();
         let due = |(id, node): (&NodeId, &Option<Node>)| {
             node.as_ref().filter(|node| node.next <= now).map(|_| *id)
         };

@@ -3,10 +3,12 @@ import os
 import secrets
 import shutil
 import subprocess
+import time
 from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
 
+import ipmi
 import stacks
 from testbed import ENVIRONMENT, NGINX_CONF, SERVICE, Failure, Host, Testbed, wait_for
 
@@ -53,6 +55,9 @@ class Stack:
                 host.power_on()
                 self.start(host)
         self.settle()
+
+    def await_devices(self) -> None:
+        """Lets the fence devices finish the requests that follow the boot of a host."""
 
     def move(self, source: Host, target: Host) -> None:
         raise NotImplementedError
@@ -104,9 +109,18 @@ class Cluster(Stack):
     pair_home: int | None = None
     # Seconds that the fence device takes for each request.
     device_latency: float = 0
+    # Gives each node of a pair a BMC that speaks IPMI. The latency then applies to each IPMI command.
+    has_ipmi: bool = False
+    # The property stonith-action, unless the product's default applies.
+    fence_action: str | None = 'off'
 
     fences = True
     provider = ''
+
+    def install(self, testbed: Testbed, crm: Path) -> None:
+        super().install(testbed, crm)
+        if self.has_ipmi:
+            ipmi.install(testbed, self.device_latency)
 
     @property
     def journal(self) -> Path:
@@ -127,27 +141,31 @@ primitive server ocf:{self.provider}:nginx params configfile={NGINX_CONF} op mon
 {recorded}group web address server{member}
 """
 
+    def power_switch(self) -> str:
+        latency = f' latency={self.device_latency}' if self.device_latency else ''
+        return f'stonith:fence_bench params switch={self.testbed.switch} pcmk_status_query=true{latency}'
+
     def devices(self) -> str:
         names = [host.name for host in self.testbed.hosts]
-        agent = f'stonith:fence_bench params switch={self.testbed.switch} pcmk_status_query=true'
-        if self.device_latency:
-            agent += f' latency={self.device_latency}'
         if self.pair_home is None:
-            return f'primitive power {agent} pcmk_host_list="{" ".join(names)}"'
+            return f'primitive power {self.power_switch()} pcmk_host_list="{" ".join(names)}"'
+
+        first, second = (ipmi.device(host) if self.has_ipmi else self.power_switch() for host in self.testbed.hosts)
 
         # A new cluster starts each device on the node that it fences, so a failover has to start that device elsewhere.
         # Without these constraints, only the first round would include the time of that start.
         homes = [f'\nlocation fence-{name}-home fence-{name} 1000: {name}' for name in names if self.device_latency]
-        return f"""primitive fence-{names[0]} {agent} pcmk_host_list={names[0]} pcmk_delay_base=10s op monitor interval=1h
-primitive fence-{names[1]} {agent} pcmk_host_list={names[1]} op monitor interval=1h
+        return f"""primitive fence-{names[0]} {first} pcmk_host_list={names[0]} pcmk_delay_base=10s op monitor interval=1h
+primitive fence-{names[1]} {second} pcmk_host_list={names[1]} op monitor interval=1h
 location home web 1000: {names[self.pair_home - 1]}{"".join(homes)}"""
 
     def form(self) -> None:
         super().form()
         first = self.testbed.hosts[0]
+        action = f' stonith-action={self.fence_action}' if self.fence_action else ''
         first.write('log/bench.crm', f"""{self.resources()}
 {self.devices()}
-property stonith-enabled=true stonith-action=off
+property stonith-enabled=true{action}
 rsc_defaults resource-stickiness=100
 """)
         first.run('crm -F configure load update /var/log/bench.crm')
@@ -156,6 +174,9 @@ rsc_defaults resource-stickiness=100
 
     def settle(self) -> None:
         wait_for('all running nodes to be online and idle', self.is_settled, pause=0.3)
+
+    def await_devices(self) -> None:
+        time.sleep(4 * self.device_latency)
 
     def is_settled(self) -> bool:
         try:

@@ -15,6 +15,7 @@ from statistics import median
 from typing import TypeVar
 
 import cibs
+import ipmi
 from interruptions import disturbances, plan
 from products import (
     Agents,
@@ -99,6 +100,7 @@ def failover(fault: Callable[[Host], None], stack: Stack) -> float:
     """Seconds from a fault of the active host until another one serves the page."""
     testbed = stack.testbed
     stack.revive()
+    stack.await_devices()
     # The fault must fall anywhere between two heartbeats.
     time.sleep(1 + random.random())
     victim = testbed.server()
@@ -115,6 +117,8 @@ def failover(fault: Callable[[Host], None], stack: Stack) -> float:
 crash = partial(failover, Host.power_off)
 hang = partial(failover, lambda host: host.set_paused(True))
 cut_off = partial(failover, lambda host: host.set_cut(True))
+# By the node that runs the service.
+IPMI_EVENTS = {1: {'power loss of node1': crash}, 2: {'power loss of node2': crash, 'hang of node2': hang}}
 
 
 def move(stack: Stack) -> float:
@@ -161,6 +165,24 @@ def in_pair(trial: Callable[[Stack], float], run: Run, latency: float = 0) -> Sa
         stacks[f'crm, node{node}'] = Crm(2, pair_home=node, device_latency=latency)
         stacks[f'Pacemaker, node{node}'] = Pacemaker(2, token=run.corosync_token, pair_home=node, device_latency=latency)
     return each(trial, stacks)(run)
+
+
+def pair_ipmi(run: Run) -> Samples:
+    """The BMCs' delays outweigh the machine's speed, so the clusters run one after the other."""
+    require(*ipmi.PROGRAMS)
+    products: dict[str, tuple[type[Cluster], int | None, str | None]] = {
+        'crm': (Crm, None, None),
+        'Pacemaker': (Pacemaker, run.corosync_token, None),
+        'Pacemaker (off)': (Pacemaker, run.corosync_token, 'off')}
+    samples: Samples = {}
+    for node, events in IPMI_EVENTS.items():
+        for name, (kind, token, action) in products.items():
+            if not run.wants(kind):
+                continue
+            stack = kind(2, token=token, pair_home=node, device_latency=1, has_ipmi=True, fence_action=action)
+            with run.labs({name: stack}):
+                samples |= run.alternate({f'{name}, {event}': partial(trial, stack) for event, trial in events.items()})
+    return samples
 
 
 def interruptions(run: Run) -> Samples:
@@ -327,13 +349,17 @@ LONG_TOKEN = 'crm, token: 30000'
 ALONE = 'its agents alone'
 FAST_ADDRESS = f'{FAST}, address only'
 ROWS = [
+    Row('pair-ipmi', 'Failure to service restored, two nodes with fence_ipmilan and 1 s for each IPMI command', 's', 3,
+        pair_ipmi,
+        [Goal(f'crm, {event}', f'Pacemaker, {event}', limit) for event, limit in
+         (('power loss of node1', 1 / 5), ('power loss of node2', 1 / 5), ('hang of node2', 1 / 2))]),
     Row('power-loss', 'Power loss to service restored, at the same tolerance', 's', 5,
         equally_tolerant(crash, {LONG_TOKEN: Crm(3, token=30000)}),
         [Goal('crm', 'Pacemaker', 1 / 10), Goal(LONG_TOKEN, 'Pacemaker', 1 / 10)]),
     Row('pair', 'Power loss to service restored, two nodes with a fencing delay of 10 s for node1', 's', 3,
         partial(in_pair, crash), [Goal(f'crm, node{node}', f'Pacemaker, node{node}', 1 / 10) for node in (1, 2)]),
     Row('pair-bmc', 'Power loss to service restored, the same two nodes with BMCs that take 2.5 s', 's', 3,
-        partial(in_pair, crash, latency=2.5), []),
+        partial(in_pair, crash, latency=2.5), [Goal(f'crm, node{node}', None, 2.5 + 1) for node in (1, 2)]),
     Row('pair-hang', 'Hung node to service restored, two nodes with a fencing delay of 10 s for node1', 's', 3,
         partial(in_pair, hang), []),
     Row('hang', 'Hung node to service restored, at the same tolerance', 's', 5, equally_tolerant(hang, {}),

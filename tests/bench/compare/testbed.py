@@ -76,7 +76,7 @@ class Host:
     def power_on(self) -> None:
         wait_for(f'the processes of {self.name} to exit', lambda: not self.lab.alive(self.lab.hosts[self.name]))
         with self.power:
-            self.off_mark.unlink()
+            self.off_mark.unlink(missing_ok=True)
             self.lab.boot(self.name)
             self.is_on = True
         self.install()
@@ -88,7 +88,7 @@ class Host:
                 # The lab does this too, but only after starting a program.
                 self.lab.set_link(self.name, False)
                 self.lab.kill(self.name)
-                self.off_mark.touch()
+            self.off_mark.touch()
 
     def set_paused(self, paused: bool) -> None:
         with self.power:
@@ -145,7 +145,7 @@ class Host:
 
 
 class Testbed:
-    """The hosts of one cluster. `fenced` lists the requests that the power switch has received."""
+    """The hosts of one cluster. `fenced` lists those that the power switch has turned off, or has reported as off."""
 
     numbers = itertools.count(1)
 
@@ -156,8 +156,9 @@ class Testbed:
         self.switch, self.programs = self.directory / 'switch', self.directory / 'sbin'
         self.hosts: list[Host] = []
         self.fenced: list[str] = []
-        # When it had carried out the last one, by the clock that also stamps files.
+        # When it confirmed that, by the clock that also stamps files.
         self.confirmed_at = 0.0
+        self.simulators: list[subprocess.Popen[bytes]] = []
         self.switch_thread = threading.Thread(target=self.serve_switch, daemon=True)
 
     def up(self, size: int) -> None:
@@ -173,10 +174,16 @@ class Testbed:
 
     def serve_switch(self) -> None:
         with open(self.requests) as requests:
-            while name := requests.readline().strip():
-                self.fenced.append(name)
-                self.host(name).power_off()
-                self.confirmed_at = time.time()
+            while request := requests.readline().split():
+                action, name = request
+                is_first = name not in self.fenced
+                if is_first:
+                    self.fenced.append(name)
+                if action == 'off':
+                    self.host(name).power_off()
+                # A report is the confirmation unless a request to power off follows.
+                if action == 'off' or is_first:
+                    self.confirmed_at = time.time()
 
     def host(self, name: str) -> Host:
         return next(host for host in self.hosts if host.name == name)
@@ -217,6 +224,9 @@ class Testbed:
     def down(self, logs: Path) -> None:
         """Removes the lab, and keeps the hosts' logs in a subdirectory of `logs`."""
         try:
+            for simulator in self.simulators:
+                simulator.kill()
+                simulator.wait()
             if self.switch_thread.is_alive():
                 os.write(self.requests, b'\n')
                 self.switch_thread.join()

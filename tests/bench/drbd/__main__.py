@@ -42,8 +42,9 @@ def sample(manager: Manager, client: Writer, event: str) -> Outage:
     earlier = len(lab.fenced())
     outage = EVENTS[event](manager, client, active)
     fenced = set(lab.fenced()[earlier:])
-    if fenced != ({active.name} if event == "power-loss" else set()):
-        raise AssertionError(f"{event} of {active} under {manager.name}: fenced nodes: {fenced or 'none'}")
+    # A node that the device reports as off needs no request to power it off.
+    if fenced - ({active.name} if event == "power-loss" else set()):
+        raise AssertionError(f"{event} of {active} under {manager.name}: fenced nodes: {fenced}")
     return outage
 
 

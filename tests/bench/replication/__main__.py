@@ -51,8 +51,9 @@ def sample(pair: Pair, client: Writer, load: Load, event: str, *, show_log: bool
         print(replica.journal(f"-u crm -u pacemaker --since @{began:.3f}"))
 
     fenced = set(pair.lab.fenced())
-    if fenced != (set() if event in PLANNED else {primary.name}):
-        raise AssertionError(f"{event} of {primary} under {pair.name}: fenced nodes: {fenced or 'none'}")
+    # A node that the device reports as off needs no request to power it off.
+    if fenced - (set() if event in PLANNED else {primary.name}):
+        raise AssertionError(f"{event} of {primary} under {pair.name}: fenced nodes: {fenced}")
     if (event in PLANNED or pair.is_synchronous) and (lost := client.lost()):
         raise AssertionError(f"{event} of {primary} under {pair.name}: {len(lost)} acknowledged rows are lost")
     return pause

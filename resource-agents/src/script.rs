@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::process::{Command, Output, Stdio};
 
+use crm_scalar::condition::{Condition, SUPPORTED, Severity};
+
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 use crate::state::StateFile;
 
@@ -12,8 +14,8 @@ pub const AGENT: Agent = Agent {
     stands_in_for: &[],
     short: "An init script at any path",
     long: "Calls a script with start, stop or status. Exit status 0 means success, or that the service runs; any \
-           other result of status means that it does not run. For scripts in /etc/init.d, use the class lsb, unless \
-           they lack a working status action.",
+           other result of status means that it does not run, except for unknown_status. For scripts in \
+           /etc/init.d, use the class lsb, unless they lack a working status action.",
     parameters: &[
         Parameter {
             name: "file",
@@ -38,6 +40,15 @@ pub const AGENT: Agent = Agent {
             ..Parameter::OPTIONAL
         },
         Parameter {
+            name: "unknown_status",
+            kind: Kind::Integer(1, 255),
+            short: "Exit status with which status cannot tell",
+            long: "For example 4, while a provider's API is down. If the service ran on this node at the last start \
+                   or answer, it keeps running: a monitor reports the warning state-unknown, and a probe is \
+                   degraded. Otherwise they fail. A start or a stop with this exit status fails. Not for status=none.",
+            ..Parameter::OPTIONAL
+        },
+        Parameter {
             name: "address",
             short: "IP address that shows an inherited service",
             long: "For status=none. Until the cluster has started, stopped or monitored the script on a node, it \
@@ -54,6 +65,13 @@ const STARTING: &str = "starting";
 const STARTED: &str = "started";
 const STOPPED: &str = "stopped";
 
+/// What the action `status` has answered.
+enum Answer {
+    Running,
+    Stopped,
+    Unknown,
+}
+
 struct Script<'a> {
     context: &'a Context,
     file: &'a str,
@@ -64,17 +82,17 @@ fn run(context: &Context, action: &str) -> Outcome {
     if !script.file.starts_with('/') {
         return Err(Failure::new(Code::NotConfigured, "\"file\" must be an absolute path"));
     }
-    if context.text("status") == Some("none") {
-        return script.with_record(action);
-    }
-    match action {
-        "monitor" if script.exists() && script.call("status", Stdio::inherit)?.status.success() => {
-            Ok(Code::Ok)
-        }
-        "monitor" => Ok(Code::NotRunning),
-        "stop" if !script.exists() => Ok(Code::Ok),
-        "start" | "stop" => script.perform(action),
-        _ => Ok(Code::Ok),
+
+    let has_status = context.text("status") != Some("none");
+    let may_be_unknown = context.text("unknown_status").is_some();
+    match (has_status, may_be_unknown) {
+        (true, false) => script.with_status(action),
+        (true, true) => script.with_uncertain_status(action),
+        (false, false) => script.with_record(action),
+        (false, true) => Err(Failure::new(
+            Code::NotConfigured,
+            "\"unknown_status\" has no meaning with status=none; remove one of them",
+        )),
     }
 }
 
@@ -107,6 +125,79 @@ impl Script<'_> {
         }
     }
 
+    fn status(&self) -> Result<Answer, Failure> {
+        if !self.exists() {
+            return Ok(Answer::Stopped);
+        }
+
+        let exit_status = self.call("status", Stdio::inherit)?.status;
+        Ok(match exit_status.code().map(i64::from) {
+            Some(0) => Answer::Running,
+            Some(code) if code == self.context.integer("unknown_status") => Answer::Unknown,
+            _ => Answer::Stopped,
+        })
+    }
+
+    fn state_file(&self) -> StateFile {
+        StateFile::in_place(self.context, &format!("script-{}.state", self.context.resource()))
+    }
+
+    fn with_status(&self, action: &str) -> Outcome {
+        match action {
+            "monitor" if matches!(self.status()?, Answer::Running) => Ok(Code::Ok),
+            "monitor" => Ok(Code::NotRunning),
+            "stop" if !self.exists() => Ok(Code::Ok),
+            "start" | "stop" => self.perform(action),
+            _ => Ok(Code::Ok),
+        }
+    }
+
+    /// Records whether the service is known to run here, for the times when `status` cannot tell.
+    fn with_uncertain_status(&self, action: &str) -> Outcome {
+        let file = self.state_file();
+        match action {
+            "monitor" => self.monitor_uncertain(&file),
+            "start" => {
+                file.remove()?;
+                self.with_status(action)?;
+                file.write(STARTED).map(|()| Code::Ok)
+            }
+            "stop" => {
+                file.remove()?;
+                self.with_status(action)
+            }
+            _ => Ok(Code::Ok),
+        }
+    }
+
+    fn monitor_uncertain(&self, file: &StateFile) -> Outcome {
+        let was_running = file.read()?.as_deref() == Some(STARTED);
+        match self.status()? {
+            Answer::Running if was_running => Ok(Code::Ok),
+            Answer::Running => file.write(STARTED).map(|()| Code::Ok),
+            Answer::Stopped => file.remove().map(|()| Code::NotRunning),
+            Answer::Unknown => self.report_unknown(was_running),
+        }
+    }
+
+    /// The result is never "not running", which would let another node start a service that may run here.
+    fn report_unknown(&self, was_running: bool) -> Outcome {
+        let text = format!("{} cannot tell whether the service runs", self.file);
+        if !was_running {
+            return Err(Failure::new(Code::Error, text));
+        }
+
+        let text = format!("{text}; it ran at the last check");
+        if self.context.is_probe() || self.context.variable(SUPPORTED).is_none() {
+            return Err(Failure::new(Code::Degraded, text));
+        }
+
+        let advice = "avoid moving the service; run the script's status action on that node to see the cause";
+        let condition = Condition::new(Severity::Warning, "state-unknown", text, advice);
+        crate::condition::report(&[condition]);
+        Ok(Code::Ok)
+    }
+
     /// heartbeat's reading of `status`: only the words count.
     fn says_that_it_runs(&self) -> bool {
         let output = self.call("status", Stdio::piped).map(|it| it.stdout).unwrap_or_default();
@@ -135,8 +226,7 @@ impl Script<'_> {
     }
 
     fn with_record(&self, action: &str) -> Outcome {
-        let file =
-            StateFile::in_place(self.context, &format!("script-{}.state", self.context.resource()));
+        let file = self.state_file();
         let recorded = file.read()?;
         let inherited = if self.has_inherited_address()? { STARTED } else { STOPPED };
         match (action, recorded.as_deref().unwrap_or(inherited)) {
@@ -179,6 +269,83 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
+
+    const UNKNOWN_IS_4: (&str, &str) = ("OCF_RESKEY_unknown_status", "4");
+    const RECURRING: (&str, &str) = ("OCF_RESKEY_CRM_meta_interval", "10000");
+    const ON_MEMBER: (&str, &str) = (SUPPORTED, "1");
+
+    /// A node with a script that exits with its argument.
+    struct Node(tempfile::TempDir);
+
+    impl Node {
+        fn new() -> Self {
+            let node = Self(tempfile::tempdir().unwrap());
+            std::fs::write(node.0.path().join("script"), "exit $1").unwrap();
+            node
+        }
+
+        fn call(&self, action: &str, exit_status: u8, more: &[(&str, &str)]) -> Code {
+            let directory = self.0.path().display().to_string();
+            let arguments = format!("{directory}/script {exit_status}");
+            let fixed = [
+                ("HA_RSCTMP", directory.as_str()),
+                ("OCF_RESKEY_file", "/bin/sh"),
+                ("OCF_RESKEY_arguments", arguments.as_str()),
+            ];
+            let variables = fixed.iter().chain(more);
+            let variables = variables.map(|&(name, value)| (name.to_owned(), value.to_owned()));
+            crate::call(&AGENT, action, variables.collect()).unwrap_or_else(|failure| failure.code)
+        }
+
+        /// The results of a probe, a monitor on a member and a monitor on a remote node, while the script cannot tell.
+        fn while_unknown(&self) -> [Code; 3] {
+            [
+                self.call("monitor", 4, &[UNKNOWN_IS_4, ON_MEMBER]),
+                self.call("monitor", 4, &[UNKNOWN_IS_4, ON_MEMBER, RECURRING]),
+                self.call("monitor", 4, &[UNKNOWN_IS_4, RECURRING]),
+            ]
+        }
+    }
+
+    #[test]
+    fn only_a_service_that_was_known_to_run_outlasts_an_unknown_status() {
+        let keeps_running = [Code::Degraded, Code::Ok, Code::Degraded];
+        let fails = [Code::Error; 3];
+        let node = Node::new();
+        assert_eq!(node.while_unknown(), fails, "after a boot");
+
+        for (action, exit_status, result, afterwards) in [
+            ("start", 4, Code::Error, fails),
+            ("start", 0, Code::Ok, keeps_running),
+            ("monitor", 3, Code::NotRunning, fails),
+            ("monitor", 0, Code::Ok, keeps_running),
+            ("stop", 4, Code::Error, fails),
+            ("start", 0, Code::Ok, keeps_running),
+            ("start", 1, Code::Error, fails),
+            ("start", 0, Code::Ok, keeps_running),
+            ("stop", 0, Code::Ok, fails),
+        ] {
+            let step = format!("{action} with exit status {exit_status}");
+            assert_eq!(node.call(action, exit_status, &[UNKNOWN_IS_4]), result, "{step}");
+            assert_eq!(node.while_unknown(), afterwards, "after {step}");
+        }
+    }
+
+    #[test]
+    fn no_exit_status_means_unknown_by_default() {
+        let node = Node::new();
+        assert_eq!(node.call("start", 0, &[]), Code::Ok);
+        assert_eq!(node.call("monitor", 4, &[ON_MEMBER, RECURRING]), Code::NotRunning);
+    }
+
+    #[test]
+    fn unknown_status_needs_a_status_action_and_cannot_be_success() {
+        let node = Node::new();
+        let without_status = [UNKNOWN_IS_4, ("OCF_RESKEY_status", "none")];
+        assert_eq!(node.call("start", 0, &without_status), Code::NotConfigured);
+        let zero = [("OCF_RESKEY_unknown_status", "0")];
+        assert_eq!(node.call("start", 0, &zero), Code::NotConfigured);
+    }
 
     #[test]
     fn a_script_without_status_runs_where_it_was_started() {

@@ -14,6 +14,13 @@ const AGENT: &str =
 const INSTALL: &str = "rm /usr/lib/ocf && mkdir -p /usr/lib/ocf/resource.d/own && cp /srv/App /usr/lib/ocf/resource.d/own";
 const APP: &str = "primitive app ocf:own:App op monitor interval=1s";
 
+const VIRTUAL_MACHINES: &str = include_str!("../../docs/guide/virtual-machines.md");
+/// The provider's part of that page's script. Its API is a file, and is down while `/srv/outage` exists.
+const PROVIDER: &str = "ADDRESS=10.94.0.100 NIC=eth0 SELF=this
+assign() { [ ! -e /srv/outage ] && echo $SELF > /srv/holder && echo assigned >> /srv/calls; }
+holder() { [ ! -e /srv/outage ] && cat /srv/holder; }
+";
+
 const SCENES: &[Scene] = &[
     Scene {
         name: "a_condition_is_shown_everywhere_and_ends_by_itself",
@@ -27,6 +34,12 @@ const SCENES: &[Scene] = &[
         needs: &[],
         users: false,
         play: probe,
+    },
+    Scene {
+        name: "an_outage_of_a_providers_api_stops_nothing",
+        needs: &["/usr/bin/ip"],
+        users: false,
+        play: api_outage,
     },
 ];
 
@@ -120,4 +133,64 @@ fn probe(s: &Stage) -> Result<(), Failed> {
     s.sh("n1", "crm resource refresh app")?;
     s.rest(&PAIR)?;
     await_codes(s, &[])
+}
+
+/// The `sh` block of the page on virtual machines that begins with this text.
+fn block(beginning: &str) -> Result<&'static str, Failed> {
+    let mut blocks = VIRTUAL_MACHINES.split("```").filter_map(|part| part.strip_prefix("sh\n"));
+    let found = blocks.find(|block| block.starts_with(beginning));
+    found.ok_or_else(|| format!("the page has no block that begins with '{beginning}'").into())
+}
+
+fn api_outage(s: &Stage) -> Result<(), Failed> {
+    let script = block("#!/bin/sh")?.replace("/etc/floating-ip.sh", "/srv/provider");
+    let install = format!(
+        "cat > /srv/floating-ip <<'END'\n{script}END\n\
+         cat > /srv/provider <<'END'\n{PROVIDER}END\n\
+         chmod +x /srv/floating-ip"
+    );
+    let resource = block("crm configure primitive floating")?
+        .replace("crm configure primitive floating", "primitive app")
+        .replace("/usr/local/sbin", "/srv")
+        .replace("interval=30s", "interval=1s")
+        .replace("failure-timeout=60s", "failure-timeout=2s");
+    s.up(&PAIR)?;
+    PAIR.iter().try_for_each(|host| s.sh(host, &install).map(drop))?;
+    s.configure(
+        "n1",
+        &format!("property stonith-enabled=false\n{resource}location home app 100: n1"),
+    )?;
+    s.rest(&PAIR)?;
+
+    let on_both = |command| PAIR.iter().try_for_each(|host| s.sh(host, command).map(drop));
+    on_both("touch /srv/outage")?;
+    await_codes(s, &["condition-warning"])?;
+    assert_eq!(problems(s, "n2")?[0]["condition"]["code"], "state-unknown");
+    on_both("rm /srv/outage")?;
+    await_codes(s, &[])?;
+
+    on_both("touch /srv/outage")?;
+    s.sh("n1", "crm resource refresh app")?;
+    s.rest(&PAIR)?;
+    stage::prints(s, "n1", "crm resource locate app", "n1")?;
+    stage::prints(s, "n1", "ip -o address show to 10.94.0.100", "eth0")?;
+    on_both("rm /srv/outage")?;
+    s.sh("n1", "crm resource cleanup app")?;
+    s.rest(&PAIR)?;
+    await_codes(s, &[])?;
+
+    assert_eq!(s.sh("n1", "cat /srv/calls")?.trim(), "assigned", "it was started once");
+    s.sh("n2", "[ ! -e /srv/calls ]")?;
+
+    // A stop needs no API. A start does, and is retried without a cleanup.
+    let has_address = |host| s.sh(host, "ip -o address | grep -F 10.94.0.100/").is_ok();
+    on_both("touch /srv/outage")?;
+    s.sh("n1", "crm -w resource stop app && crm resource start app")?;
+    s.until("the start has failed", || {
+        problems(s, "n1")
+            .is_ok_and(|all| all.iter().any(|problem| problem["code"] == "operation-failed"))
+    })?;
+    assert!(!PAIR.into_iter().any(has_address));
+    on_both("rm /srv/outage")?;
+    s.until("the address is back", || PAIR.into_iter().any(has_address))
 }

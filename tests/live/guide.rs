@@ -26,7 +26,7 @@ const NETWORKS: (&str, &str) = ("192.0.2.", "10.94.0.");
 /// What the pages show, and what takes its place in the lab.
 const STAND_INS: &[(&str, &str)] = &[
     (
-        "stonith:fence_ipmilan params ip=10.0.0.3 username=admin password=SECRET pcmk_host_list=",
+        "stonith:fence_ipmilan params ip=10.0.0.3 lanplus=1 username=admin password=SECRET pcmk_host_list=",
         "stonith:external/switch params hostlist=",
     ),
     ("param power set pcmk_host_list", "param power set hostlist"),

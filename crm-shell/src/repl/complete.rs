@@ -143,7 +143,7 @@ fn argument(
         }
         Argument::Shadow => facts.shadows.iter().map(plain).collect(),
         Argument::Wizard => {
-            let (all, _) = crm_language::wizard::all(None);
+            let (all, _) = crate::levels::script::all_wizards(None);
             all.into_values().map(|w| noted(w.name, w.about)).collect()
         }
         Argument::Any => Vec::new(),

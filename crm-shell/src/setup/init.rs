@@ -275,5 +275,6 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
          tokens, each is good once):\n  crm cluster join {address} --token {token}",
         node, wanted.cluster
     ));
+    session.note(super::NEXT_STEP);
     membership::report_new(session)
 }

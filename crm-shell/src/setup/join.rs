@@ -7,6 +7,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crm_client::failure::{Failure, Outcome};
 use crm_client::paths;
+use crm_core::cib::Element;
+use crm_core::devices::Devices;
+use crm_core::rules::Moment;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, DEFAULT_PORT, NodeConf};
 use crm_messaging::join::{self, JoinError, LIFE, Token, Tokens};
@@ -284,7 +287,14 @@ pub fn join(session: &mut Session, call: &Call<'_>) -> Outcome {
     in_the_ring(session, &conf)?;
     // What would be in the way later is said while somebody looks.
     health::findings(session)?.into_iter().for_each(|finding| session.warn(finding));
+    if session.access.cib_without_history().is_ok_and(|cib| lacks_fence_devices(&cib)) {
+        session.note(super::NEXT_STEP);
+    }
     membership::report_new(session)
+}
+
+fn lacks_fence_devices(cib: &Element) -> bool {
+    Devices::new(cib, Moment::now()).iter().next().is_none()
 }
 
 /// Waits until this node is with a member that it knows from the file.

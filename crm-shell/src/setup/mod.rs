@@ -10,3 +10,6 @@ mod leftovers;
 mod membership;
 mod options;
 pub mod remote;
+
+/// What `init` and `join` print last.
+const NEXT_STEP: &str = "when all nodes have joined, set up fencing with 'crm script run fencing'";

@@ -7,6 +7,7 @@
 mod address;
 pub mod dispatch;
 mod existing;
+pub mod fencing;
 pub mod host_task;
 mod machine;
 pub mod mysql_drbd;

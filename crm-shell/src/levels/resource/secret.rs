@@ -135,10 +135,7 @@ fn require_current_files(session: &mut Session) -> Outcome {
 
 /// Reads the value from standard input, where neither `ps` nor the shell history can see it.
 fn read_value(id: &str, name: &str) -> Result<String, Failure> {
-    let value = match std::io::stdin().is_terminal() {
-        true => read_hidden(&format!("Value of {name} for {id}: ")),
-        false => read_line(),
-    };
+    let value = read_secret(&format!("Value of {name} for {id}: "));
     match value.map_err(|error| format!("cannot read the value of {name}: {error}"))? {
         value if value.is_empty() => {
             Err(Message::error(format!("{id}: no value was given for {name}"))
@@ -147,6 +144,15 @@ fn read_value(id: &str, name: &str) -> Result<String, Failure> {
         }
         value => Ok(value),
     }
+}
+
+/// Reads a password in the same way. It is empty at the end of the input.
+pub(crate) fn read_password(prompt: &str) -> Result<String, Failure> {
+    read_secret(prompt).map_err(|error| format!("cannot read the password: {error}").into())
+}
+
+fn read_secret(prompt: &str) -> std::io::Result<String> {
+    if std::io::stdin().is_terminal() { read_hidden(prompt) } else { read_line() }
 }
 
 fn read_line() -> std::io::Result<String> {

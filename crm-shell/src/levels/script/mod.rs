@@ -1,5 +1,6 @@
 //! Wizards: common configurations from a few values.
 
+mod fencing;
 mod shared_device;
 
 use std::collections::BTreeMap;
@@ -58,7 +59,8 @@ pub const COMMANDS: &[Command] = &[
     .help(
         "For example: run vip-ipvs directors=all ip=192.0.2.10 port=80 real=\"192.0.2.21 192.0.2.22\"\n             run mysql-drbd disk=/dev/sdb ip=192.0.2.20\n\
          These two also prepare the nodes, after showing their plan; in a script, confirm it with -y.\n\
-         At the prompt values that are missing are asked for. Everything is committed at once or not at all.",
+         At the prompt values that are missing are asked for. Everything is committed at once or not at all.\n\
+         The wizard 'fencing' instead commits one device at a time, and resets the nodes.",
     ),
     Command::new(
         "json",
@@ -70,20 +72,40 @@ pub const COMMANDS: &[Command] = &[
     ),
 ];
 
+/// The wizards of [`wizard::all`], and `fencing`, which only the shell can run.
+pub fn all_wizards(directory: Option<&str>) -> (BTreeMap<String, Wizard>, Vec<String>) {
+    let (mut found, wrong) = wizard::all(directory);
+    if let Some(fencing) = crm_stacks::fencing::wizard() {
+        found.entry(fencing.name.clone()).or_insert(fencing);
+    }
+    (found, wrong)
+}
+
 /// All wizards; files that cannot be understood are told of.
 fn wizards(session: &mut Session) -> BTreeMap<String, Wizard> {
     let directory = session.options.settings.get("script_dir").cloned();
-    let (found, wrong) = wizard::all(directory.as_deref());
+    let (found, wrong) = all_wizards(directory.as_deref());
     wrong.into_iter().for_each(|text| session.warn(text));
     found
 }
 
-/// A wizard by its name.
+/// A wizard that only makes statements, by its name.
 ///
 /// # Errors
 /// There is none; the nearest one is named.
 pub fn find(session: &mut Session, name: &str) -> Result<Wizard, Failure> {
+    let mut all = wizards(session);
+    all.retain(|_, wizard| !is_fencing(wizard));
+    Ok(find_wizard(all, name)?)
+}
+
+fn find_any(session: &mut Session, name: &str) -> Result<Wizard, Failure> {
     Ok(find_wizard(wizards(session), name)?)
+}
+
+/// A site's own wizard may have the same name.
+fn is_fencing(wizard: &Wizard) -> bool {
+    crm_stacks::fencing::wizard().as_ref() == Some(wizard)
 }
 
 fn list(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -116,7 +138,7 @@ fn list(session: &mut Session, call: &Call<'_>) -> Outcome {
 }
 
 fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let wizard = find(session, &call.arguments[0].text)?;
+    let wizard = find_any(session, &call.arguments[0].text)?;
     if session.printer.json {
         return session.printer.print_json(&wizard_json(&wizard));
     }
@@ -223,7 +245,7 @@ fn run(session: &mut Session, call: &Call<'_>) -> Outcome {
 }
 
 fn arguments(session: &mut Session, call: &Call<'_>) -> Result<(Wizard, Values), Failure> {
-    let (wizard, mut values) = (find(session, &call.arguments[0].text)?, values(call, 1)?);
+    let (wizard, mut values) = (find_any(session, &call.arguments[0].text)?, values(call, 1)?);
     ask_missing(session, &form(&wizard, &values), &mut values);
     Ok((wizard, values))
 }
@@ -240,6 +262,10 @@ fn carry_out(
     values: Values,
     runs: bool,
 ) -> Result<(Expanded, bool), Failure> {
+    if is_fencing(wizard) {
+        require_no_changes(session)?;
+        return Ok((fencing::carry_out(session, wizard, values, runs)?, true));
+    }
     if let Some(stack) = Stack::chosen(wizard, &values) {
         require_no_changes(session)?;
         let setup = stack
@@ -327,7 +353,7 @@ fn json_command(session: &mut Session, call: &Call<'_>) -> Outcome {
         "show" | "verify" | "run" => {}
         other => return Err(wrong(format!("json: '{other}' is none of list, show, verify, run"))),
     }
-    let wizard = find(session, word(1))?;
+    let wizard = find_any(session, word(1))?;
     if word(0) == "show" {
         return session.printer.print_json(&wizard_json(&wizard));
     }

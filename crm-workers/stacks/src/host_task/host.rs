@@ -5,16 +5,17 @@ use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use crm_api::task::host::{Address, DiskFacts, HostFacts, HostTask};
+use crm_api::task::host::{Address, DiskFacts, HostFacts, HostTask, MachineFacts};
 use crm_client::systemd::{has_systemd, systemctl};
 use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use serde_json::{Value, json};
 
-use crate::machine::program::{about, run};
+use crate::machine::program::{about, find, run};
 use crate::machine::{Result, disk};
 use crate::mysql_drbd::tasks::drbd;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const PRODUCT_UUID: &str = "/sys/class/dmi/id/product_uuid";
 const SYSCTL_FILE: &str = "/etc/sysctl.d/60-crm-lvs.conf";
 const FORWARDING: &str = "net.ipv4.ip_forward = 1\nnet.ipv4.conf.*.send_redirects = 0\n";
 
@@ -23,6 +24,7 @@ pub(super) fn perform(task: HostTask) -> Result<Value> {
     match task {
         HostTask::Inspect(units) => return Ok(json!(inspect(&units)?)),
         HostTask::InspectDisk(path) => return Ok(json!(inspect_disk(&path)?)),
+        HostTask::InspectMachine(programs) => return Ok(json!(inspect_machine(programs)?)),
         HostTask::IsAnswered(address) => return Ok(json!(is_answered(address))),
         HostTask::EraseDisk(path) => disk::erase(&path)?,
         HostTask::DisableUnits(units) => control("disable", &units, |facts| facts.enabled_units)?,
@@ -35,6 +37,17 @@ pub(super) fn perform(task: HostTask) -> Result<Value> {
 fn inspect_disk(path: &str) -> Result<DiskFacts> {
     let drbd_resource = drbd::user_of(path)?;
     Ok(DiskFacts { drbd_resource, ..disk::inspect(path)? })
+}
+
+fn inspect_machine(mut programs: Vec<String>) -> Result<MachineFacts> {
+    let uuid = match std::fs::read_to_string(PRODUCT_UUID) {
+        Ok(text) => Some(text.trim().to_owned()),
+        Err(error) if error.kind() == ErrorKind::NotFound => None,
+        Err(error) => return Err(about(PRODUCT_UUID)(error)),
+    };
+
+    programs.retain(|program| find(program).is_none());
+    Ok(MachineFacts { uuid, missing_programs: programs })
 }
 
 /// Whether a host has this address. One that refuses the connection has answered, too.

@@ -12,6 +12,8 @@ pub enum HostTask {
     Inspect(Vec<String>),
     /// Returns the [`DiskFacts`] of this block device.
     InspectDisk(String),
+    /// Returns [`MachineFacts`] about these programs.
+    InspectMachine(Vec<String>),
     /// Returns whether a host accepts or refuses a connection to this address.
     IsAnswered(SocketAddr),
     /// Removes all signatures from a block device that is not in use, and overwrites its beginning and its end.
@@ -27,7 +29,10 @@ pub enum HostTask {
 impl HostTask {
     pub(super) fn change(&self) -> Option<String> {
         Some(match self {
-            HostTask::Inspect(_) | HostTask::InspectDisk(_) | HostTask::IsAnswered(_) => {
+            HostTask::Inspect(_)
+            | HostTask::InspectDisk(_)
+            | HostTask::InspectMachine(_)
+            | HostTask::IsAnswered(_) => {
                 return None;
             }
             HostTask::EraseDisk(path) => format!("ERASE {path}"),
@@ -51,6 +56,15 @@ pub struct HostFacts {
     pub active_units: Vec<String>,
     /// Its kernel has IPVS, or a module for it.
     pub has_ipvs: bool,
+}
+
+/// What the setup of fencing has to know of a machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MachineFacts {
+    /// Its SMBIOS UUID, if it has one.
+    pub uuid: Option<String>,
+    /// The programs that are not installed, of those that were named.
+    pub missing_programs: Vec<String>,
 }
 
 /// An address of an interface.

@@ -48,6 +48,19 @@ pub(super) fn use_agent_with_status(w: &mut World) {
     w.power.queries = 0;
 }
 
+/// Makes the device one whose "off" ends the failure timeout, but confirms no fencing.
+fn declare_status_of_unknown_agent(w: &mut World) {
+    w.change(NodeId(1), |configuration| {
+        let set = "<instance_attributes id='declared'>\
+            <nvpair id='declared-status' name='pcmk_status_query' value='true'/></instance_attributes>";
+        let device = configuration.child_or_insert("resources").find_id_mut("fence").unwrap();
+        device.set_attr("type", "fence_own");
+        device.push(parse(set).unwrap());
+    });
+    w.rest();
+    w.run_for(20_000);
+}
+
 /// Interrupts a machine, its link or the whole switch, and waits until that is over.
 fn interrupt(w: &mut World, time: u64) {
     let nodes = w.listed();
@@ -342,8 +355,17 @@ fn no_status_makes_a_fault_unsafe() {
         let mut run = Run::new(scenario, seed);
         use_agent_with_status(&mut run.w);
         run.w.set_timing(Timing::default());
+
+        // R3 trusts the "off" of a PDU, so only a device that is not known as one may report that falsely.
+        let is_pdu = seed % 2 == 1;
+        if !is_pdu {
+            declare_status_of_unknown_agent(&mut run.w);
+        }
+
         for _ in 0..10 {
-            run.w.power.status = STATUSES[usize::try_from(run.w.random(5)).unwrap()];
+            let status = STATUSES[usize::try_from(run.w.random(5)).unwrap()];
+            run.w.power.status =
+                if is_pdu && status == Status::AlwaysOff { Status::Honest } else { status };
             run.work();
             run.fault();
             let pause = run.w.random(5_000);

@@ -255,6 +255,7 @@ fn a_reboot_by_two_devices_is_all_off_then_all_on() {
         let mut w = two_supplies(seed);
         w.crash(NodeId(3));
         w.rest();
+        w.run_for(1_000);
         let all = ["fence off", "fence2 off", "fence on", "fence2 on"];
         assert_eq!(calls(&w), all, "seed {seed}");
         w.all_run_once(&["a", "b", "c", "d"]);
@@ -266,8 +267,9 @@ fn what_cannot_be_switched_on_again_is_fenced_all_the_same() {
     let mut w = two_supplies(55);
     w.broken_calls.insert(("fence", "on"));
     w.crash(NodeId(3));
-    w.rest();
+    w.run_to("the power-on", |w| w.fence_calls.len() == 4);
     assert_eq!(calls(&w), ["fence off", "fence2 off", "fence on", "fence2 on"]);
+    w.rest();
     w.all_run_once(&["a", "b", "c", "d"]);
     assert!(w.troubles().is_empty(), "{:?}", w.troubles());
 }
@@ -283,7 +285,12 @@ fn nothing_is_switched_on_and_nothing_recovered_while_one_supply_still_feeds() {
     w.broken_calls.clear();
     w.fence_calls.clear();
     w.rest();
-    assert_eq!(calls(&w), ["fence off", "fence2 off", "fence on", "fence2 on"]);
+    w.run_for(1_000);
+
+    // Each member that has switched an outlet off switches it on.
+    let mut calls = calls(&w);
+    calls.dedup();
+    assert_eq!(calls, ["fence off", "fence2 off", "fence on", "fence2 on"]);
     w.all_run_once(&["a", "b", "c", "d"]);
 }
 

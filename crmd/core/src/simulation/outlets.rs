@@ -97,10 +97,12 @@ fn a_reset_with_a_new_boot_proves_a_device_for_that_node() {
     }
 }
 
-/// A pair without services, whose device has confirmed a fencing of n2 without switching it.
+/// A pair whose device has confirmed a fencing of n2, which is in standby, without switching it.
 fn pair_with_a_disproved_device() -> World {
     let mut w = resets::cluster(2, Model::IPMI, true);
-    w.configure(DEVICE, true);
+    w.change(N1, |configuration| {
+        edits::set_node_attribute(configuration, "n2", "standby", Some("on"))
+    });
     w.rest();
 
     w.lies = true;

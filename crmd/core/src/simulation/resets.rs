@@ -96,6 +96,7 @@ fn the_successor_of_a_fenced_coordinator_powers_it_on_again() {
     w.rest();
     w.request_fencing(other_than(target), target, "reboot");
     w.rest();
+    w.run_for(1_000);
     assert!(calls(&w).ends_with(&["fence2 off", "fence on", "fence2 on"].map(String::from)));
 }
 
@@ -136,7 +137,7 @@ fn a_device_that_is_replaced_during_its_delay_is_not_run_and_the_delay_continues
     });
     w.run_to("the device", |w| !w.fence_calls.is_empty());
     assert!((ends - 100..ends + 600).contains(&w.time()), "{} ms, not {ends}", w.time());
-    w.rest();
+    w.run_for(10_000);
     assert_eq!(calls(&w), ["corrected reboot", "corrected on"]);
 }
 

@@ -15,3 +15,8 @@ pub fn request(node: &str, action: &str) -> FenceRequest {
         ..FenceRequest::default()
     }
 }
+
+/// A request to reset `node` as a real test, which also uses the devices that are disproved for it.
+pub fn test_request(node: &str) -> FenceRequest {
+    FenceRequest { is_test: true, ..request(node, "reboot") }
+}

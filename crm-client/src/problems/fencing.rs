@@ -22,7 +22,7 @@ pub(super) fn check(it: &Assessment, now: Moment, all: &mut Vec<Problem>) {
         }
     } else if !options.have_fence_device {
         let text = "fencing is on and there is no fencing device: nothing may start";
-        let help = "define one: 'crm configure primitive NAME stonith:AGENT params ...'";
+        let help = "run 'crm script run fencing', or define one: 'crm configure primitive NAME stonith:AGENT params ...'";
         all.push(Problem::new(Code::NoFenceDevice, "", text, help));
     } else if several && !options.have_watchdog {
         all.extend(unfenceable(&it.cib, &it.cluster, now));

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use crm_api::proto::FenceRequest;
 use crm_client::failure::{Failure, Outcome};
 use crm_client::fence_test::{FenceTest, Purpose, Verdict};
 use crm_client::fencing;
@@ -90,9 +89,7 @@ pub(crate) fn for_real(session: &mut Session, nodes: &[String], own: &str) -> Ou
 
         let old_boot = boot_of_member(session, node)?;
         let line = Progress::begin(&session.printer, format!("{node} is being fenced"));
-        session
-            .access
-            .fence(&FenceRequest { is_test: true, ..fencing::request(node, "reboot") })?;
+        session.access.fence(&fencing::test_request(node))?;
 
         line.say(format!("the device has confirmed; waiting until {node} is back"));
         await_new_boot(session, node, old_boot.as_deref())?;

@@ -83,14 +83,14 @@ impl Device {
     }
 
     /// Notes whether the cluster has this device, and has proved it.
-    pub(super) fn compare(&mut self, devices: &Devices, cib: &Element) {
+    pub(super) fn compare(&mut self, devices: &Devices, is_node_proved: bool) {
         self.is_configured = devices.find(&self.id).is_some_and(|existing| {
             let actual = existing.params(None);
             existing.kind() == self.platform.agent
                 && self.parameters.iter().all(|(name, value)| actual.get(*name) == Some(value))
                 && actual.contains_key(INSECURE) == self.parameters.contains_key(INSECURE)
         });
-        self.is_proved = self.is_configured && self.was_last_to_fence(cib);
+        self.is_proved = self.is_configured && is_node_proved;
     }
 
     /// Whether the last fencing of its node was done by this device.

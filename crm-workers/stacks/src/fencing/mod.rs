@@ -18,6 +18,7 @@ use crm_api::task::host::{HostTask, MachineFacts};
 use crm_client::dialog::Dialog;
 use crm_client::failure::{Failure, Outcome};
 use crm_core::devices::Devices;
+use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
 use crm_language::message::Message;
 use crm_language::wizard::{self, Wizard};
@@ -68,6 +69,9 @@ pub fn examine(
 
     let cib = dialog.access().cib()?;
     let existing = Devices::new(&cib, Moment::now());
+    let is_fencing_enabled = Properties::in_force(&cib).is_fencing_enabled();
+    let untested = dialog.quorate_state()?.untested_fencing;
+
     let mut passwords = Passwords { ask: ask_password, typed: Vec::new() };
     let mut outlets = BTreeMap::new();
     let mut devices = Vec::new();
@@ -95,7 +99,7 @@ pub fn examine(
         let mut device = Device::new(&values, node, endpoint, machine);
         device.is_identified = target.is_identified_as(machine);
         device.new_password = new_password;
-        device.compare(&existing, &cib);
+        device.compare(&existing, is_fencing_enabled && !untested.contains(node));
         devices.push(device);
     }
 

@@ -87,7 +87,7 @@ fn evacuate(session: &mut Session, node: &str) -> Outcome {
 fn reset(session: &mut Session, device: &Device, local_node: &str) -> Outcome {
     let Device { id, node, .. } = device;
     if node == local_node {
-        session.access.fence(&fencing::request(node, "reboot"))?;
+        session.access.fence(&fencing::test_request(node))?;
         return Err(
             format!("{id} has confirmed the reset of {node}, which is still running").into()
         );

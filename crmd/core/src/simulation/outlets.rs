@@ -107,8 +107,13 @@ fn pair_with_a_disproved_device() -> World {
 
     w.lies = true;
     w.request_fencing_test(N1, N2);
-    w.run_for(30_000);
+    w.run_to("the daemon of n2 exits", |w| !w.is_up(N2));
     w.lies = false;
+
+    // The service manager starts it again.
+    w.run_for(5_000);
+    w.boot(N2);
+    w.run_for(10_000);
     w
 }
 

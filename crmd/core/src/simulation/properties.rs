@@ -106,9 +106,9 @@ fn load_threshold_slows_a_busy_node_down() {
         w.rest();
         w.at_once
     };
-    assert!(probes(None) > 3);
-    assert!(probes(Some("300%")) > 3);
-    assert_eq!(probes(Some("80%")), 3, "one on each");
+    assert!(probes(None) > 6);
+    assert!(probes(Some("300%")) > 6);
+    assert_eq!(probes(Some("80%")), 6, "one on each, beside that of the fence device");
 }
 
 #[test]

@@ -212,7 +212,7 @@ impl Passwords {
                 .help("type it at the prompt, or pass it as one line on standard input");
 
         if let Some(password) = known {
-            match (platform.lookup)(&Query { password: &password, ..query }) {
+            match lookup::machines(&Query { password: &password, ..query }) {
                 Ok(machines) => return Ok(Ok((machines, None))),
                 Err(lookup::Error::Other(message)) => return Ok(Err(message)),
                 Err(lookup::Error::Login(message)) => refusal = message,
@@ -220,7 +220,7 @@ impl Passwords {
         }
 
         let Some(password) = self.typed_for(&query)? else { return Ok(Err(refusal)) };
-        Ok(match (platform.lookup)(&Query { password: &password, ..query }) {
+        Ok(match lookup::machines(&Query { password: &password, ..query }) {
             Ok(machines) => Ok((machines, Some(Hidden(password)))),
             Err(lookup::Error::Login(message) | lookup::Error::Other(message)) => Err(message),
         })

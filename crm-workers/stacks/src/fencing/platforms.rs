@@ -2,7 +2,15 @@
 
 use std::time::Duration;
 
-use super::lookup::{self, Lookup};
+/// The interface through which the wizard lists a platform's machines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Api {
+    Proxmox,
+    Libvirt,
+    Vsphere,
+    Redfish,
+    Ipmi,
+}
 
 /// How the agent logs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +43,7 @@ pub struct Platform {
     pub(super) port: u16,
     /// The program that the lookup runs, and its package.
     pub(super) tool: (&'static str, &'static str),
-    pub(super) lookup: Lookup,
+    pub(super) api: Api,
     /// The agent's parameters that are the same for every device.
     pub(super) parameters: &'static [(&'static str, &'static str)],
     /// The agent's parameter that selects the machine. An IPMI address has only one.
@@ -56,7 +64,7 @@ pub(super) const PLATFORMS: [Platform; 5] = [
         login: Login::Https,
         port: 8006,
         tool: ("curl", "curl"),
-        lookup: lookup::proxmox,
+        api: Api::Proxmox,
         parameters: &[("pve_node_auto", "1")],
         outlet_parameter: Some("plug"),
         // The stop of a guest under Proxmox's HA manager waits for two loops of 10 s.
@@ -70,7 +78,7 @@ pub(super) const PLATFORMS: [Platform; 5] = [
         login: Login::Ssh,
         port: 22,
         tool: ("ssh", "openssh-client"),
-        lookup: lookup::libvirt,
+        api: Api::Libvirt,
         parameters: &[],
         outlet_parameter: Some("plug"),
         timeout: Duration::from_secs(60),
@@ -83,7 +91,7 @@ pub(super) const PLATFORMS: [Platform; 5] = [
         login: Login::Https,
         port: 443,
         tool: ("curl", "curl"),
-        lookup: lookup::vsphere,
+        api: Api::Vsphere,
         // Without it, the agent sends the password over plain HTTP.
         parameters: &[("ssl", "1")],
         outlet_parameter: Some("plug"),
@@ -97,7 +105,7 @@ pub(super) const PLATFORMS: [Platform; 5] = [
         login: Login::Https,
         port: 443,
         tool: ("curl", "curl"),
-        lookup: lookup::redfish,
+        api: Api::Redfish,
         parameters: &[],
         outlet_parameter: Some("systems_uri"),
         timeout: Duration::from_secs(120),
@@ -110,7 +118,7 @@ pub(super) const PLATFORMS: [Platform; 5] = [
         login: Login::Ipmi,
         port: 623,
         tool: ("ipmitool", "ipmitool"),
-        lookup: lookup::ipmi,
+        api: Api::Ipmi,
         parameters: &[("lanplus", "1"), ("privlvl", "operator")],
         outlet_parameter: None,
         timeout: Duration::from_secs(60),

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use self::https::{Client, encode};
 use super::identity::{Machine, Target, Uuid};
+use super::platforms::Api;
 use super::values::{Endpoint, Values};
 
 /// The most machines whose details are requested for one node.
@@ -36,7 +37,15 @@ pub(in crate::fencing) enum Error {
 type Result<T> = std::result::Result<T, Error>;
 
 /// Lists the machines, with the UUIDs of at least those that could be the target.
-pub(super) type Lookup = fn(&Query<'_>) -> Result<Vec<Machine>>;
+pub(super) fn machines(query: &Query<'_>) -> Result<Vec<Machine>> {
+    match query.values.platform.api {
+        Api::Proxmox => proxmox(query),
+        Api::Libvirt => libvirt(query),
+        Api::Vsphere => vsphere(query),
+        Api::Redfish => redfish(query),
+        Api::Ipmi => ipmi(query),
+    }
+}
 
 impl From<String> for Error {
     fn from(text: String) -> Error {
@@ -44,7 +53,7 @@ impl From<String> for Error {
     }
 }
 
-pub(super) fn proxmox(query: &Query<'_>) -> Result<Vec<Machine>> {
+fn proxmox(query: &Query<'_>) -> Result<Vec<Machine>> {
     let mut client = Client::new(query);
     let form =
         format!("username={}&password={}", encode(&query.values.user), encode(query.password));
@@ -70,7 +79,7 @@ pub(super) fn proxmox(query: &Query<'_>) -> Result<Vec<Machine>> {
     })
 }
 
-pub(super) fn vsphere(query: &Query<'_>) -> Result<Vec<Machine>> {
+fn vsphere(query: &Query<'_>) -> Result<Vec<Machine>> {
     const SESSION: &str = "/rest/com/vmware/cis/session";
     let login = Client::new(query).with_password().send("POST", SESSION, "")?;
     let mut client = Client::new(query);
@@ -105,7 +114,7 @@ fn vsphere_machines(client: &Client<'_>, target: Target<'_>) -> Result<Vec<Machi
     if is_found || !target.is_sought_by_uuid() { Ok(named) } else { list("") }
 }
 
-pub(super) fn redfish(query: &Query<'_>) -> Result<Vec<Machine>> {
+fn redfish(query: &Query<'_>) -> Result<Vec<Machine>> {
     let client = Client::new(query).with_password();
     let root = client.get("/redfish/v1")?;
     let systems = client.get(&text(&root["Systems"]["@odata.id"]))?;
@@ -127,7 +136,7 @@ pub(super) fn redfish(query: &Query<'_>) -> Result<Vec<Machine>> {
     Ok(machines)
 }
 
-pub(super) fn ipmi(query: &Query<'_>) -> Result<Vec<Machine>> {
+fn ipmi(query: &Query<'_>) -> Result<Vec<Machine>> {
     const GET_CHASSIS_STATUS: [&str; 2] = ["0x00", "0x01"];
     const GET_SYSTEM_GUID: [&str; 2] = ["0x06", "0x37"];
     let request = |cipher: &str, code: [&str; 2]| {
@@ -165,7 +174,7 @@ pub(super) fn ipmi(query: &Query<'_>) -> Result<Vec<Machine>> {
 }
 
 /// Lists only the running domains: a migration leaves a definition behind, which is always off.
-pub(super) fn libvirt(query: &Query<'_>) -> Result<Vec<Machine>> {
+fn libvirt(query: &Query<'_>) -> Result<Vec<Machine>> {
     let Values { user, key, .. } = query.values;
     let needs_sudo = user != "root";
     let virsh = if needs_sudo { "sudo -n virsh" } else { "virsh" };

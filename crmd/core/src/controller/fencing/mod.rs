@@ -42,6 +42,7 @@ mod records;
 mod round;
 mod runner;
 pub(super) mod selection;
+mod stored;
 mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,7 +55,6 @@ use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crm_messaging::invariant;
 use crm_messaging::proto::peer::remote_change::Kind;
 use crm_messaging::proto::peer::{FencingUnderWay, Hello, RemoteChange};
-use serde::{Deserialize, Serialize};
 
 use super::Effect;
 use super::context::Context;
@@ -66,10 +66,11 @@ use jobs::{Job, State};
 pub use log::{log_need, log_record};
 use orders::Orders;
 use power::ReportedOff;
-use power_on::{Outlet, PowerOn};
-use proofs::Proofs;
+use power_on::PowerOn;
 pub use records::{Recorded, as_ineffective, clean_up_history, declare_dead};
 use runner::Runner;
+pub use stored::FenceState;
+use stored::Proofs;
 use tasks::Tasks;
 
 /// How long a partition that has just gained quorum waits before it fences nodes that were already absent.
@@ -138,22 +139,6 @@ impl Answered {
 struct Grace {
     until: Duration,
     absent: BTreeSet<NodeId>,
-}
-
-/// What a member keeps on its disk about the fence devices.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FenceState {
-    proofs: Proofs,
-    /// The outlets that have to be powered on again.
-    power_on: Vec<Outlet>,
-}
-
-#[cfg(test)]
-impl FenceState {
-    /// Whether some node has yet to be powered on.
-    pub(crate) fn owes_power_on(&self) -> bool {
-        !self.power_on.is_empty()
-    }
 }
 
 /// The fencing that is in progress.

@@ -36,7 +36,7 @@ use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Fenced, Hello};
 use crm_rules::fencing::WATCHDOG;
 
-use super::proofs::Claim;
+use super::stored::Claim;
 use super::{SCHEDULER, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::roster::removed::find_node;

@@ -12,10 +12,10 @@ use crm_core::model::status::Standing;
 use crm_lrm::stonith;
 use crm_messaging::proto::peer::{FenceOrder, Fenced};
 use crm_rules::fencing::{is_for_other_nodes, powers_on_in_reboot};
-use serde::{Deserialize, Serialize};
 
 use super::devices::{local_device, unfences};
 use super::orders::time_allowed;
+use super::stored::Outlet;
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
 use crate::controller::{Effect, FenceTask, FenceVerdict};
@@ -24,13 +24,6 @@ use crate::controller::{Effect, FenceTask, FenceVerdict};
 const SETTLING: Duration = Duration::from_secs(10);
 /// The waits before the further tries. After those the node stays off, because someone may be repairing it by then.
 const RETRIES: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(60)];
-
-/// A device that may have switched a host off, and has to switch it on again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Outlet {
-    target: String,
-    device: String,
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {

@@ -14,53 +14,20 @@ use crm_core::model::status;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 use crm_rules::fencing::is_for_other_nodes;
-use serde::{Deserialize, Serialize};
 
 use super::devices::can_be_proved;
 use super::selection;
+use super::stored::{Claim, Entry, Proofs, State};
 use crate::controller::context::Context;
 
 /// Beyond this many entries for each node, those of devices that are no longer configured are dropped.
 const ENTRIES_PER_NODE: usize = 16;
-
-/// In the order of precedence between entries of the same version.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum State {
-    #[default]
-    Untested,
-    Proved,
-    Disproved,
-}
-
-/// A device's confirmation that has not been settled yet.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Claim {
-    pub(super) node: u32,
-    /// The boot for which the device was ordered.
-    pub(super) boot: String,
-    /// That boot must have ended. A device that only cuts a node off is not disproved by its return.
-    pub(super) is_binding: bool,
-}
-
-/// What is known of one device for one node. Of two entries, the greater one is newer.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Entry {
-    /// Counts the changes.
-    version: u64,
-    state: State,
-    claim: Option<Claim>,
-}
 
 impl Entry {
     fn settle(&mut self, state: State) {
         *self = Entry { version: self.version.saturating_add(1), state, claim: None };
     }
 }
-
-/// The entries, by the [digest](selection::digest) of the device for the node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Proofs(BTreeMap<String, Entry>);
 
 fn key_of(device: Device<'_>, node: &str) -> String {
     selection::digest(device.kind(), &device.params(None), node)

@@ -1,0 +1,61 @@
+//! The stored form of the [proofs](super::proofs) of devices, and of the duties to [power on](super::power_on).
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// What a member keeps on its disk about the fence devices.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FenceState {
+    pub(super) proofs: Proofs,
+    /// The outlets that have to be powered on again.
+    pub(super) power_on: Vec<Outlet>,
+}
+
+#[cfg(test)]
+impl FenceState {
+    /// Whether some node has yet to be powered on.
+    pub(crate) fn owes_power_on(&self) -> bool {
+        !self.power_on.is_empty()
+    }
+}
+
+/// A device that may have switched a host off, and has to switch it on again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Outlet {
+    pub(super) target: String,
+    pub(super) device: String,
+}
+
+/// The entries, by the [digest](super::selection::digest) of the device for the node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Proofs(pub(super) BTreeMap<String, Entry>);
+
+/// In the order of precedence between entries of the same version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum State {
+    #[default]
+    Untested,
+    Proved,
+    Disproved,
+}
+
+/// A device's confirmation that has not been settled yet.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Claim {
+    pub(super) node: u32,
+    /// The boot for which the device was ordered.
+    pub(super) boot: String,
+    /// That boot must have ended. A device that only cuts a node off is not disproved by its return.
+    pub(super) is_binding: bool,
+}
+
+/// What is known of one device for one node. Of two entries, the greater one is newer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// Counts the changes.
+    pub(super) version: u64,
+    pub(super) state: State,
+    pub(super) claim: Option<Claim>,
+}

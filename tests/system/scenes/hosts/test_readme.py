@@ -89,7 +89,9 @@ class Readme(LabTest):
         self.server()
         host.wait_for_boot()
         self.assert_recovered(host)
-        self.assertEqual([line.split()[1:3] for line in self.lab.power_log()[before:]], [["off", f"{host},"], ["on", f"{host},"]])
+        # A BMC that has reported the host as off need not switch it off.
+        switched = [line.split()[1:3] for line in self.lab.power_log()[before:]]
+        self.assertIn(switched, ([["on", f"{host},"]], [["off", f"{host},"], ["on", f"{host},"]]))
         # The node fetches the events that it has missed a second after it has joined.
         host.wait_for(f"crm incident {host} | grep 'found {host} off before it was fenced'")
 

@@ -139,6 +139,31 @@ fn a_device_is_disproved_by_the_boot_that_it_has_confirmed_as_ended() {
     assert!(!w.acknowledged(request) && w.fence_calls.is_empty());
 }
 
+/// As with a suspended guest, which its agent takes for off, and then resumes.
+#[test]
+fn a_node_that_rejoins_before_a_false_confirmation_counts_again() {
+    let mut w = resets::cluster(3, Model::SLOW_LOGIN, false);
+    w.change(N1, |configuration| {
+        edits::set_node_attribute(configuration, "n2", "standby", Some("on"))
+    });
+    w.rest();
+
+    w.lies = true;
+    w.split(&[N2]);
+    w.run_to("the order", |w| w.fencer_of(N2).is_some());
+    w.merge_all();
+    w.run_to("the daemon of n2 exits", |w| !w.is_up(N2));
+    w.lies = false;
+
+    w.run_for(5_000);
+    w.boot(N2);
+    w.run_for(10_000);
+
+    let members = w.controller_of(N1).state_reply().members;
+    assert!(members.iter().all(|member| member.online && !member.pending), "{members:?}");
+    assert_eq!(disproved(&w), [("fence".to_string(), "n2".to_string())]);
+}
+
 #[test]
 fn a_real_test_or_another_outlet_ends_the_disproof() {
     let mut w = pair_with_a_disproved_device();
@@ -147,13 +172,33 @@ fn a_real_test_or_another_outlet_ends_the_disproof() {
     assert_eq!((disproved(&w), untested(&w, N1)), (vec![], vec!["n1".to_string()]));
 
     let mut w = pair_with_a_disproved_device();
+    add_parameter(&mut w, "pcmk_host_map", "n1:n1;n2:7");
+    assert_eq!((disproved(&w), untested(&w, N1).len()), (vec![], 2));
+}
+
+#[test]
+fn another_login_ends_a_proof_but_no_disproof() {
+    let mut w = pair_with_a_disproved_device();
+    add_parameter(&mut w, "ssl_insecure", "1");
+    assert_eq!(disproved(&w), [("fence".to_string(), "n2".to_string())]);
+
+    w.request_fencing_test(N1, N2);
+    w.run_for(40_000);
+    assert_eq!(untested(&w, N1), ["n1"]);
+
+    add_parameter(&mut w, "username", "guest");
+    assert_eq!(untested(&w, N1), ["n1", "n2"]);
+}
+
+fn add_parameter(w: &mut World, name: &str, value: &str) {
+    let set = format!(
+        "<instance_attributes id='set-{name}'><nvpair id='pair-{name}' name='{name}' value='{value}'/>\
+         </instance_attributes>"
+    );
     w.change(N1, |configuration| {
-        let set = "<instance_attributes id='more'>\
-            <nvpair id='more-map' name='pcmk_host_map' value='n1:n1;n2:7'/></instance_attributes>";
-        configuration.find_id_mut("fence").unwrap().push(crm_core::cib::parse(set).unwrap());
+        configuration.find_id_mut("fence").unwrap().push(crm_core::cib::parse(&set).unwrap());
     });
     w.rest();
-    assert_eq!((disproved(&w), untested(&w, N1).len()), (vec![], 2));
 }
 
 #[test]

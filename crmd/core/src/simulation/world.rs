@@ -198,7 +198,7 @@ pub struct World {
     pub answers_after: Ms,
     /// How often somebody who was in the ring has been called dead.
     pub called_dead: u64,
-    /// The record of failed fencings on each disk.
+    /// The state of the fence devices on each disk.
     fence_states: BTreeMap<NodeId, FenceState>,
     /// The secrets on each disk.
     pub secrets: BTreeMap<NodeId, BTreeMap<String, Secret>>,

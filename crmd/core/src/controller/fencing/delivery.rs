@@ -143,6 +143,7 @@ impl Fencing {
         self.tasks.check(cx, &self.orders, &self.reported_off, out);
         self.power_on.start_due(cx, &mut self.last_job, out);
         self.keep_state(out);
+        self.untested.forget_after_commit(cx);
     }
 
     /// A device on this node has finished. Broadcasts the outcome.

@@ -46,6 +46,7 @@ mod stored;
 mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
@@ -57,6 +58,7 @@ use crm_messaging::proto::peer::remote_change::Kind;
 use crm_messaging::proto::peer::{FencingUnderWay, Hello, RemoteChange};
 
 use super::Effect;
+use super::cib::replica::Chain;
 use super::context::Context;
 use super::outbox::Outbox;
 use super::requests::{Asker, answer};
@@ -141,6 +143,22 @@ struct Grace {
     absent: BTreeSet<NodeId>,
 }
 
+/// Caches the untested nodes. Every request for the state needs them, and finding them reads the whole configuration.
+#[derive(Clone, Debug, Default)]
+struct Untested {
+    configuration: Chain,
+    nodes: OnceLock<Vec<String>>,
+}
+
+impl Untested {
+    fn forget_after_commit(&mut self, cx: &Context) {
+        let configuration = cx.replica().chain();
+        if self.configuration != configuration {
+            *self = Untested { configuration, nodes: OnceLock::new() };
+        }
+    }
+}
+
 /// The fencing that is in progress.
 #[derive(Clone, Debug)]
 pub struct Fencing {
@@ -149,6 +167,7 @@ pub struct Fencing {
     reported_off: ReportedOff,
     power_on: PowerOn,
     proofs: Proofs,
+    untested: Untested,
     /// What was last written to the disk.
     kept: FenceState,
     is_coordinator: bool,
@@ -175,6 +194,7 @@ impl Fencing {
             reported_off: ReportedOff::default(),
             power_on: PowerOn::default(),
             proofs: Proofs::default(),
+            untested: Untested::default(),
             kept: FenceState::default(),
             is_coordinator: false,
             jobs: Vec::new(),
@@ -198,6 +218,7 @@ impl Fencing {
         let power_on = self.power_on.outlets();
         if self.kept.proofs != self.proofs || self.kept.power_on != power_on {
             self.kept = FenceState { proofs: self.proofs.clone(), power_on };
+            self.untested.nodes.take();
             out.push(Effect::KeepFenceState(self.kept.clone()));
         }
     }
@@ -209,7 +230,10 @@ impl Fencing {
 
     /// The nodes that have devices, none of which has been proved for them.
     pub fn untested_nodes(&self, cx: &Context) -> Vec<String> {
-        self.proofs.untested_nodes(cx)
+        if !cx.is_fencing_enabled() {
+            return Vec::new();
+        }
+        self.untested.nodes.get_or_init(|| self.proofs.untested_nodes(cx)).clone()
     }
 
     pub fn proofs_for_hello(&self) -> String {

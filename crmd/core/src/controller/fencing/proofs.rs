@@ -4,8 +4,8 @@
 //! another boot ID proves the device, and the same boot disproves it. A disproved device is not used for that node,
 //! except by a real test.
 //!
-//! Every member keeps the entries on its disk, and sends them in its `Hello`. An entry belongs to what the device
-//! [selects](super::selection), and not to the device's ID: it survives a rename, and ends with a corrected outlet.
+//! Every member keeps the entries on its disk, and sends them in its `Hello`. An entry belongs to the device's
+//! [target](selection::target), and not to its ID: it survives a rename, and ends with a corrected outlet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,12 +25,22 @@ const ENTRIES_PER_NODE: usize = 16;
 
 impl Entry {
     fn settle(&mut self, state: State) {
-        *self = Entry { version: self.version.saturating_add(1), state, claim: None };
+        self.version = self.version.saturating_add(1);
+        self.state = state;
+        self.claim = None;
+    }
+
+    /// A proof holds only for the settings that it has tested.
+    fn state_with(&self, settings: &str) -> State {
+        if self.state == State::Proved && self.settings != settings {
+            return State::Untested;
+        }
+        self.state
     }
 }
 
 fn key_of(device: Device<'_>, node: &str) -> String {
-    selection::digest(device.kind(), &device.params(None), node)
+    selection::target(device.kind(), &device.params(None), node)
 }
 
 impl Proofs {
@@ -46,7 +56,9 @@ impl Proofs {
 
         for device in ids.iter().filter_map(|id| devices.find(id)).filter(can_be_proved) {
             let entry = self.0.entry(key_of(device, &name)).or_default();
-            entry.version = entry.version.saturating_add(1);
+            let settings = selection::settings(&device.params(None));
+            entry.settle(entry.state_with(&settings));
+            entry.settings = settings;
             entry.claim = Some(claim.clone());
             if has_rebooted {
                 entry.settle(State::Proved);
@@ -114,7 +126,8 @@ impl Proofs {
     }
 
     fn state(&self, device: Device<'_>, node: &str) -> State {
-        self.0.get(&key_of(device, node)).map_or(State::Untested, |entry| entry.state)
+        let Some(entry) = self.0.get(&key_of(device, node)) else { return State::Untested };
+        entry.state_with(&selection::settings(&device.params(None)))
     }
 
     /// The disproved devices, as pairs of device ID and node name.
@@ -136,7 +149,7 @@ impl Proofs {
 
     /// The nodes that have devices, none of which has been proved for them.
     pub(super) fn untested_nodes(&self, cx: &Context) -> Vec<String> {
-        if !cx.is_fencing_enabled() || cx.nodes().len() < 2 {
+        if cx.nodes().len() < 2 {
             return Vec::new();
         }
 

@@ -27,7 +27,7 @@ pub(super) struct Outlet {
     pub(super) device: String,
 }
 
-/// The entries, by the [digest](super::selection::digest) of the device for the node.
+/// The entries, by the [target](super::selection::target) of the device for the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Proofs(pub(super) BTreeMap<String, Entry>);
 
@@ -58,4 +58,6 @@ pub(super) struct Entry {
     pub(super) version: u64,
     pub(super) state: State,
     pub(super) claim: Option<Claim>,
+    /// The [settings](super::selection::settings) with which the device has last confirmed a fencing.
+    pub(super) settings: String,
 }

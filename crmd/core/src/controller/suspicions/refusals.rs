@@ -38,7 +38,7 @@ pub(super) fn remove(cx: &Context, node: NodeId, device: &FenceDevice, out: &mut
 }
 
 fn digest(cx: &Context, node: NodeId, device: &FenceDevice) -> String {
-    selection::digest(&device.agent.kind, &device.params, &cx.name_of(node))
+    selection::target(&device.agent.kind, &device.params, &cx.name_of(node))
 }
 
 fn attribute_name(node: NodeId, device: &FenceDevice) -> String {

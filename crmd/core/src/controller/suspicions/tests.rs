@@ -242,6 +242,29 @@ fn a_name_that_the_device_does_not_know_is_reported_after_three_failures() {
 }
 
 #[test]
+fn a_wrong_secret_is_reported_within_seconds() {
+    let mut bench = Bench::new(&power("a"));
+    let refuse = |_: &PowerQuery| PowerStatus::Failed("wrong password".into());
+
+    bench.suspicions.on_secret_changed(&bench.cx, "a");
+    bench.check(1_000, refuse);
+    bench.check(5_000, refuse);
+
+    assert_eq!(bench.defects(), ["a n2", "a n3"]);
+}
+
+#[test]
+fn a_slow_failure_does_not_make_a_device_count_as_slow() {
+    let mut bench = Bench::new(&power("a"));
+    let queries = bench.suspect(N3, 3300);
+    bench.hear(N3, 700);
+    bench.pass(20_000);
+    bench.answer(&queries[0], PowerStatus::Failed("no route".into()));
+
+    assert_eq!(bench.suspect(N3, 3300).len(), 1);
+}
+
+#[test]
 fn a_node_that_was_paused_reports_that_and_does_not_blame_its_peers() {
     let mut bench = Bench::new("");
     bench.report(Silence::Paused { length: MS(16_000), timeout: MS(3300), was_alone: false });

@@ -154,7 +154,7 @@ impl Run {
         self.w.seen.note("checked: maintenance");
     }
 
-    /// The resources of a crashed node run elsewhere in time, and the survivors can commit.
+    /// The resources of a crashed node run elsewhere in time, the survivors can commit, and the node is reset only once.
     fn check_failover(&mut self) {
         self.await_witness();
         let (victim, scenario) = (self.w.location("a"), self.scenario);
@@ -163,6 +163,7 @@ impl Run {
         if !w.survives_without(victim) {
             return;
         }
+        let earlier_resets = w.fencings;
         w.crash(victim);
         let bound = scenario.failover_bound() + w.engine_delay();
         if is_pair && scenario.fencing == Fencing::Off && scenario.policy != "ignore" {
@@ -188,6 +189,13 @@ impl Run {
                 "no commit after the failover: {:?}",
                 self.w.troubles()
             );
+        }
+
+        if scenario.fencing == Fencing::Power {
+            // The slowest device can power the node on, and reset it again after its boot.
+            self.w.run_for(35_000);
+            assert!(self.w.fencings <= earlier_resets + 1, "a second reset after one crash");
+            self.w.seen.note("checked: one reset");
         }
     }
 }
@@ -267,7 +275,9 @@ fn expected() -> Vec<String> {
         "self-fencing",
         "fencing canceled",
         "live migration",
+        "checked: one reset",
         "BMC confirms",
+        "BMC with a slow login",
         "boot after a reset",
         "promotion recorded",
     ];

@@ -32,6 +32,10 @@ impl World {
                 .feed(node, Input::FenceDone { job: task.job, device: task.device, verdict });
         };
 
+        if model.login >= Model::SLOW_LOGIN.login {
+            self.seen.note("BMC with a slow login");
+        }
+
         let switching = match (task.cuts_power && !task.own, model.cycles) {
             (true, false) => Switching::OffAndOn,
             (true, true) => Switching::Reset,

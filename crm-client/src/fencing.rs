@@ -16,7 +16,8 @@ pub fn request(node: &str, action: &str) -> FenceRequest {
     }
 }
 
-/// A request to reset `node` as a real test, which also uses the devices that are disproved for it.
+/// A request to reset `node` as a real test, which also uses the devices that are disproved for it. A test is
+/// no fence race, so it disables their delays.
 pub fn test_request(node: &str) -> FenceRequest {
-    FenceRequest { is_test: true, ..request(node, "reboot") }
+    FenceRequest { is_test: true, delay_s: -1, ..request(node, "reboot") }
 }

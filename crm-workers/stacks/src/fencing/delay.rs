@@ -12,20 +12,33 @@ const MINIMUM: Duration = Duration::from_secs(5);
 /// For a cluster whose history has no fencing.
 const UNMEASURED: Duration = Duration::from_secs(15);
 
-/// How long the last fencing by one of these devices took, without its delay. `events` are those of one node.
+/// How long one of these devices last took to cut the power, without its delay. `events` are those of one node.
 pub fn measured(events: &[Event], devices: &[Device]) -> Option<Duration> {
     let mut fencings =
         events.iter().enumerate().rev().filter(|(_, event)| event.code() == Some(Code::Fenced));
-    let (order, fenced) = fencings.find_map(|(index, fenced)| {
-        let is_order = |event: &&Event| {
-            event.code() == Some(Code::FencingOrdered) && event.node == fenced.node
-        };
-        let order = events[..index].iter().rfind(is_order)?;
-        devices.iter().any(|device| device.id == order.resource).then_some((order, fenced))
+    let fencing = fencings.find_map(|(end, fenced)| {
+        let is_order =
+            |event: &Event| event.code() == Some(Code::FencingOrdered) && event.node == fenced.node;
+        let start = events[..end].iter().rposition(is_order)?;
+        devices
+            .iter()
+            .any(|device| device.id == events[start].resource)
+            .then(|| &events[start..=end])
     })?;
+    let [order, between @ .., fenced] = fencing else { return None };
 
-    let elapsed_ms = fenced.time_ms.checked_sub(order.time_ms)?;
-    Some(Duration::from_millis(elapsed_ms.saturating_sub(order.duration_ms)))
+    // The fencing of a member is recorded only after the failure timeout, but its silence begins with the power cut.
+    let began_ms = order.time_ms + order.duration_ms;
+    let of_target = || between.iter().filter(|event| event.node == fenced.node);
+    let suspicion = of_target().rfind(|event| event.code() == Some(Code::Suspected));
+    let loss = of_target().rfind(|event| event.code() == Some(Code::Lost));
+    let silent_since_ms = match suspicion {
+        Some(suspicion) => suspicion.time_ms.checked_sub(suspicion.duration_ms),
+        None => loss.and_then(|loss| loss.time_ms.checked_sub(loss.interval_ms)),
+    };
+
+    let cut_ms = silent_since_ms.filter(|since| *since >= order.time_ms).unwrap_or(fenced.time_ms);
+    Some(Duration::from_millis(cut_ms.saturating_sub(began_ms)))
 }
 
 /// Twice the time of a fencing, in whole seconds: the winner must have cut the power also when its device is busy.

@@ -23,7 +23,8 @@ fn identities(uuids: &[&str]) -> Identities {
 }
 
 fn machine(outlet: &str, name: &str, uuid: &str) -> Machine {
-    let (outlet, name) = (outlet.into(), name.into());
+    let outlet = outlet.into();
+    let name = name.into();
     Machine { outlet, name, uuid: Uuid::parse(uuid), is_on: true, parameters: Vec::new() }
 }
 
@@ -123,4 +124,12 @@ fn the_delay_is_twice_the_last_fencing_without_its_own_delay() {
     assert_eq!(delay::after(measured), Duration::from_secs(9));
     assert_eq!(delay::after(Some(Duration::from_millis(100))), Duration::from_secs(5));
     assert_eq!(delay::measured(&events[1..], &devices), None);
+
+    // A member loses its power after 4 s, and the failure timeout of 15 s passes before the record.
+    let of_member = [
+        event(Code::FencingOrdered, "fence-n2", 1_000, 0),
+        event(Code::Suspected, "", 5_500, 500),
+        event(Code::Fenced, "", 20_000, 0),
+    ];
+    assert_eq!(delay::measured(&of_member, &devices), Some(Duration::from_secs(4)));
 }

@@ -206,6 +206,7 @@ def test_wrong_bmcs_without_a_uuid_never_leave_both_nodes_off(hosts: Lab) -> Non
     assert result.status == 1
     assert "which no UUID confirms" in result.output
     assert "fence-node2 is not proved, so it was stopped" in result.output
+    assert "crm resource start" not in result.output
     assert site.power_cuts() == [0, 0, 1]
     site.cluster.wait_for_member(site.second)
 

@@ -25,7 +25,7 @@ use crate::session::Session;
 use crate::{conf_file, request};
 
 const PARAMETERS: &str = "instance_attributes";
-/// How many fencing events are searched for a measurement.
+/// How many events are searched for a measurement.
 const EVENTS: u32 = 1000;
 
 /// What is left to do.
@@ -65,8 +65,12 @@ pub(super) fn carry_out(
         return Err(Message::error("not done without a confirmation").help(help).into());
     }
 
-    let after = plan.run(session)?;
-    Ok(Expanded { configuration, after })
+    // The commits of a run that fails would list its command as carried out.
+    let earlier_commands = session.carried_out.len();
+    let outcome = plan.run(session);
+    session.carried_out.truncate(earlier_commands);
+
+    Ok(Expanded { configuration, after: outcome? })
 }
 
 impl Plan {
@@ -181,6 +185,13 @@ impl Plan {
         self.define(session, own)?;
         self.finish_configuration(session)?;
 
+        // A test that has failed with the old password is reported until the next one.
+        for device in &self.survey.devices {
+            if device.is_proved && device.new_password.is_some() {
+                proof::query(session, device)?;
+            }
+        }
+
         let Device { id, node, .. } = own;
         let gaps = self.gaps();
         if own.is_proved {
@@ -231,7 +242,7 @@ impl Plan {
         for device in later.chain(self.own_device()) {
             if !tested.is_identified && !device.is_proved && is_started(session, &device.id)? {
                 session.note(format!("{} is stopped until {} is proved", device.id, tested.id));
-                apply(session, &Action::Stop(vec![device.id.clone()]))?;
+                stop(session, device)?;
             }
         }
         Ok(())
@@ -255,8 +266,8 @@ impl Plan {
     }
 
     fn measure_delay(&self, session: &mut Session, device: &Device) -> Result<Duration, Failure> {
-        let query =
-            EventQuery { kinds: vec!["fencing".into()], limit: EVENTS, ..EventQuery::default() };
+        let kinds = ["fencing", "suspicion", "membership"].map(String::from).into();
+        let query = EventQuery { kinds, limit: EVENTS, ..EventQuery::default() };
         let measured = delay::measured(&session.access.events(&query)?, &self.survey.devices);
         let delay = delay::after(measured);
 
@@ -310,4 +321,12 @@ fn commit(session: &mut Session, edit: impl FnOnce(&mut Session) -> Outcome) -> 
 fn apply(session: &mut Session, action: &Action) -> Outcome {
     request::attempt(session, action)??;
     Ok(())
+}
+
+/// Stops a device without the commit's warning, which would advise starting it again.
+fn stop(session: &mut Session, device: &Device) -> Outcome {
+    let outer = session.printer.divert();
+    let outcome = apply(session, &Action::Stop(vec![device.id.clone()]));
+    session.printer.restore(outer);
+    outcome
 }

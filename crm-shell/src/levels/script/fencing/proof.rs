@@ -9,7 +9,7 @@ use crm_core::scheduler::{self, Input};
 use crm_language::message::Message;
 use crm_stacks::fencing::{Device, Platform};
 
-use super::apply;
+use super::{apply, stop};
 use crate::daemon;
 use crate::levels::cluster::fence_test;
 use crate::session::Session;
@@ -39,7 +39,8 @@ pub(super) fn prove(
         "remove the cause, and repeat the command. To switch the power, {}",
         platform.switching_needs
     );
-    Err(Message::error(format!("{id} is not proved, so it was stopped")).help(help).into())
+    let text = format!("{id} is not proved, so it was stopped, and does not fence {node}");
+    Err(Message::error(text).help(help).into())
 }
 
 /// Stops the device, and ends the standby of its node.
@@ -51,7 +52,7 @@ fn withdraw(
 ) -> Outcome {
     // A node that is confirmed as fenced, but still runs, restarts its daemon.
     daemon::wait_for_members(session, &[local_node.to_owned()])?;
-    apply(session, &Action::Stop(vec![device.id.clone()]))?;
+    stop(session, device)?;
     if is_in_standby {
         apply(session, &Action::Online(vec![device.node.clone()]))?;
     }

@@ -43,6 +43,13 @@ impl Parameter {
     pub fn is_missing(&self, is_given: impl Fn(&str) -> bool) -> bool {
         self.required && !is_given(&self.name) && !self.obsoletes.as_deref().is_some_and(&is_given)
     }
+
+    /// Whether a required parameter of a fence agent gets a value anyway, from the cluster or from the agent's default.
+    pub fn is_supplied(&self, class: &str) -> bool {
+        let has_default = self.default.as_deref().is_some_and(|value| !value.is_empty());
+        class == "stonith"
+            && (has_default || matches!(self.name.as_str(), "action" | "port" | "plug"))
+    }
 }
 
 /// An operation that an agent supports, with the advice it gives.

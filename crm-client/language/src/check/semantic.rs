@@ -9,7 +9,7 @@ use crm_core::cib::remote::names_connection;
 use crm_core::rules::flaws;
 use crm_core::scalar::milliseconds;
 
-use crate::agents::{Agents, Metadata, Parameter};
+use crate::agents::{Agents, Metadata};
 use crate::configuration::{Configuration, Object, references};
 use crate::described::device_parameter_type;
 use crate::lint::{REMOTE_DEPENDS, REMOTE_HELP};
@@ -196,13 +196,6 @@ pub fn is_common(class: &str, name: &str) -> bool {
         || matches!(name, "trace_ra" | "trace_dir" | "trace_file")
 }
 
-/// Whether a required parameter of a fence agent gets a value anyway, from the cluster or from the agent's default.
-fn is_supplied(class: &str, parameter: &Parameter) -> bool {
-    let has_default = parameter.default.as_deref().is_some_and(|value| !value.is_empty());
-    class == "stonith"
-        && (has_default || matches!(parameter.name.as_str(), "action" | "port" | "plug"))
-}
-
 fn parameters(
     object: &Object<'_>,
     resolved: &Element,
@@ -219,7 +212,7 @@ fn parameters(
     let refers = sets().any(|s| s.attr("id-ref").is_some());
     if object.kind == Kind::Primitive && !refers {
         for p in metadata.parameters.iter().filter(|p| p.is_missing(|name| names.contains(&name))) {
-            if !is_supplied(class, p) {
+            if !p.is_supplied(class) {
                 let text = format!("{}: required parameter \"{}\" not defined", object.id, p.name);
                 let help = if p.short.is_empty() {
                     format!("add {}=<{}>", p.name, p.kind)
@@ -580,13 +573,13 @@ mod tests {
 
     #[test]
     fn a_fence_agent_uses_the_default_of_a_required_parameter() {
-        let with_default = |value: &str| Parameter {
+        let with_default = |value: &str| crate::agents::Parameter {
             name: "vmtype".into(),
             default: Some(value.into()),
             ..Default::default()
         };
-        assert!(is_supplied("stonith", &with_default("qemu")));
-        assert!(!is_supplied("stonith", &with_default("")));
-        assert!(!is_supplied("ocf", &with_default("qemu")));
+        assert!(with_default("qemu").is_supplied("stonith"));
+        assert!(!with_default("").is_supplied("stonith"));
+        assert!(!with_default("qemu").is_supplied("ocf"));
     }
 }

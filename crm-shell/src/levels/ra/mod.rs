@@ -186,16 +186,24 @@ pub fn describe(name: &str, metadata: &Metadata) -> String {
     if !metadata.parameters.is_empty() {
         out.push_str("\nParameters (*: required, []: default):\n\n");
     }
-    for p in &metadata.parameters {
-        let required = if p.required { "*" } else { "" };
+
+    let class = name.split(':').next().unwrap_or(name);
+    let former_names: Vec<&String> =
+        metadata.parameters.iter().flat_map(|p| &p.obsoletes).collect();
+    for p in metadata.parameters.iter().filter(|p| !former_names.contains(&&p.name)) {
+        let required = if p.required && !p.is_supplied(class) { "*" } else { "" };
         let default = p.default.as_ref().map(|d| format!(" [{d}]")).unwrap_or_default();
         let kind = if p.kind == "string" { "string" } else { &p.kind };
         out.push_str(&format!("{}{required} ({kind}{default}): {}\n", p.name, p.short));
         for line in p.long.lines() {
             out.push_str(&format!("    {}\n", line.trim()));
         }
+        if let Some(former_name) = &p.obsoletes {
+            out.push_str(&format!("    Its former name is {former_name}.\n"));
+        }
         out.push('\n');
     }
+
     if !metadata.operations.is_empty() {
         out.push_str("Operations and the advice for them:\n\n");
     }
@@ -362,4 +370,24 @@ pub fn validate_element(session: &mut Session, name: &str, element: &Element) ->
         _ => "it failed",
     };
     Err(format!("{name}: the agent refuses: {meaning} (exit code {code})").into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fence_agent_shows_each_parameter_once_and_requires_only_what_the_user_must_set() {
+        let metadata = Metadata::parse(
+            "<resource-agent name='fence_x'><parameters><parameter name='action' required='1'/>\
+             <parameter name='plug' required='1'/><parameter name='ip' required='1' obsoletes='ipaddr'/>\
+             <parameter name='ipaddr' required='1' deprecated='1'/></parameters></resource-agent>",
+        );
+        let text = describe("stonith:fence_x", &metadata.unwrap());
+
+        for wanted in ["\naction (", "\nplug (", "\nip* (", "Its former name is ipaddr."] {
+            assert!(text.contains(wanted), "{text}");
+        }
+        assert!(!text.contains("\nipaddr"), "{text}");
+    }
 }

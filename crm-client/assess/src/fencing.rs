@@ -215,7 +215,7 @@ impl Fencing {
         names.iter().all(|name| failed.contains(name.as_str())).then(|| {
             (
                 format!("{target} cannot be fenced: {id} has failed on {}", list(&names)),
-                format!("repair {id}, then run 'crm resource cleanup {id}'"),
+                format!("repair {id}; the cluster then starts it again by itself"),
             )
         })
     }

@@ -258,10 +258,14 @@ fn from_status(status: &Status) -> AccessError {
             denied(format!("{message}; this is a remote node, so run the command on a member"))
         }
         Code::PermissionDenied | Code::Unauthenticated => denied(message),
+        // Only the transport uses this code.
+        Code::OutOfRange => AccessError::Refused(
+            "the request or its reply is too large; split the change, or query a smaller part"
+                .into(),
+        ),
         Code::FailedPrecondition
         | Code::ResourceExhausted
         | Code::AlreadyExists
-        | Code::OutOfRange
         | Code::Unimplemented
         | Code::Internal
         | Code::DataLoss
@@ -623,5 +627,11 @@ mod tests {
     fn a_commit_of_unknown_fate_is_reported_in_the_words_of_the_daemon() {
         let text = "the change was made here, but too few disks have confirmed it";
         assert_eq!(from_status(&Status::deadline_exceeded(text)).to_string(), text);
+    }
+
+    #[test]
+    fn an_oversized_request_is_not_reported_in_the_words_of_the_transport() {
+        let error = from_status(&Status::out_of_range("Error, decoded message length too large"));
+        assert!(error.to_string().contains("is too large; split the change"), "{error}");
     }
 }

@@ -1,11 +1,14 @@
 //! Whether the configuration can fence every node.
 
+use crm_api::proto::StateReply;
+use crm_assess::delay;
 use crm_core::cib::Element;
 use crm_core::devices::{Device, Devices};
+use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, NodeIx, NodeKind, Resource};
 use crm_core::scheduler::{self, Input};
-use crm_lrm::stonith::{HostCheck, host_check, is_static_host};
+use crm_lrm::stonith::{HostCheck, Params, host_check, is_static_host};
 
 use super::remote::is_deleted;
 use super::{Assessment, Code, Daemon, Problem};
@@ -78,17 +81,24 @@ fn unfenceable(cib: &Element, cluster: &Cluster, now: Moment) -> Vec<Problem> {
         .map(|node| &*node.name)
         .collect();
     let is_stopped =
-        |rsc: &&Resource| rsc.is_fence_device && !rsc.orphan && devices.find(&rsc.xml_id).is_none();
-    let stopped =
-        Vec::from_iter(cluster.resources.iter().filter(is_stopped).map(|rsc| &*rsc.xml_id));
-    let stopped = (!stopped.is_empty()).then(|| stopped.join(" "));
+        |rsc: &Resource| rsc.is_fence_device && !rsc.orphan && devices.find(&rsc.xml_id).is_none();
+    let stopped_devices_of = |node: &str| {
+        let stopped = cluster.all_resources().filter(|&rsc| is_stopped(&cluster[rsc]));
+        let covering = stopped.filter(|&rsc| {
+            let params = cluster.params(rsc, None);
+            let params = params.iter().map(|(name, value)| (name.to_string(), value.to_string()));
+            covers(&cluster[rsc].agent.kind, &params.collect(), node)
+        });
+        let ids = Vec::from_iter(covering.map(|rsc| &*cluster[rsc].xml_id));
+        (!ids.is_empty()).then(|| ids.join(" "))
+    };
     let problem = |name: &str| {
         let able: Vec<Device<'_>> =
             devices.iter().filter(|device| may_fence(*device, name)).collect();
         let may_run = |device: &Device<'_>| {
             members.iter().any(|other| *other != name && !device.preference(other).is_forbidden())
         };
-        let (reason, help) = match (able.first(), &stopped) {
+        let (reason, help) = match (able.first(), stopped_devices_of(name)) {
             (Some(_), _) if members == [name] || able.iter().any(may_run) => (
                 format!(
                     "the fencing levels of {name} need {}, which is no enabled device that lists {name}",
@@ -106,12 +116,12 @@ fn unfenceable(cib: &Element, cluster: &Cluster, now: Moment) -> Vec<Problem> {
             (None, Some(ids)) => (
                 format!("no enabled fencing device lists {name}"),
                 format!(
-                    "run 'crm resource start {ids}', or add {name} to the host list of a device"
+                    "run 'crm resource start {ids}', or repeat 'crm script run fencing' if that has stopped it"
                 ),
             ),
             (None, None) => (
                 format!("no fencing device lists {name}"),
-                "add it to the host list of a device, then run 'crm cluster fence-test'".into(),
+                format!("run 'crm script run fencing', or add {name} to the host list of a device that controls its machine"),
             ),
         };
         let text = format!("{reason}: if it fails, its resources cannot be recovered");
@@ -162,14 +172,37 @@ pub fn newly_unfenceable(before: &Element, after: &Element, now: Moment) -> Vec<
     problems
 }
 
+/// Advises the removal of a fencing delay once a witness decides which node of a pair may fence.
+pub fn needless_delay(cib: &Element, state: &StateReply, now: Moment) -> Option<String> {
+    let has_witness = state.members.len() == 2 && state.device.is_some();
+    if !has_witness || Properties::in_force(cib).ignores_quorum() {
+        return None;
+    }
+
+    let is_delayed = |device: &Device<'_>| {
+        let params = device.params(None);
+        let is_first = false;
+        state.members.iter().any(|target| !delay(&params, &target.name, is_first).is_zero())
+    };
+    let devices = Devices::new(cib, now);
+    let id = devices.iter().find(is_delayed)?.id();
+    Some(format!(
+        "the delay of {id} only slows down a failover, because the witness decides a fence race; remove \
+         pcmk_delay_base or pcmk_delay_max with 'crm configure edit {id}'"
+    ))
+}
+
 /// False only if the parameters rule the node out. A device that has to be asked is trusted here;
 /// `crm cluster fence-test` asks it.
 fn may_fence(device: Device<'_>, node: &str) -> bool {
-    let params = device.params(None);
-    match host_check(&params, None) {
-        HostCheck::StaticList => is_static_host(&params, node),
+    covers(device.kind(), &device.params(None), node)
+}
+
+fn covers(kind: &str, params: &Params, node: &str) -> bool {
+    match host_check(params, None) {
+        HostCheck::StaticList => is_static_host(params, node),
         // The plug-ins of cluster-glue answer with one of these parameters. Entries may be `NODE:VM` or `NODE=VM`.
-        HostCheck::DynamicList if !device.kind().starts_with("fence_") => {
+        HostCheck::DynamicList if !kind.starts_with("fence_") => {
             let list = params.get("hostlist").or(params.get("hostname"));
             list.filter(|list| *list != "AUTO").is_none_or(|list| {
                 list.split([' ', '\t', ',', ';', ':', '=']).any(|w| w.eq_ignore_ascii_case(node))
@@ -198,6 +231,29 @@ mod tests {
     }
 
     #[test]
+    fn a_delay_is_needless_only_beside_a_witness() {
+        let advice = |delay: &str, has_witness: bool| {
+            let cib = crm_core::cib::parse(&format!(
+                "<cib><configuration><resources><primitive id='bmc' class='stonith' type='fence_x'>\
+                 <instance_attributes id='i'><nvpair id='d' name='pcmk_delay_base' value='{delay}'/>\
+                 </instance_attributes></primitive></resources></configuration></cib>"
+            ));
+            let member =
+                |name: &str| crm_api::proto::Member { name: name.into(), ..Default::default() };
+            let state = StateReply {
+                members: vec![member("n1"), member("n2")],
+                device: has_witness.then(Default::default),
+                ..StateReply::default()
+            };
+            needless_delay(&cib.unwrap(), &state, Moment::default())
+        };
+
+        assert!(advice("n1:10s", true).unwrap().contains("the delay of bmc"));
+        assert_eq!(advice("n1:10s", false), None);
+        assert_eq!(advice("0s", true), None);
+    }
+
+    #[test]
     fn a_change_that_leaves_a_node_without_a_usable_device_is_named() {
         let cib = |hosts: &str, meta: &str, constraints: &str| {
             crm_core::cib::parse(&format!(
@@ -220,6 +276,10 @@ mod tests {
         assert!(matches!(&new(&healthy, &cib("n1", "", ""))[..], [it] if it.contains("lists n2")));
         let stopped = cib("n1 n2", "<nvpair id='r' name='target-role' value='Stopped'/>", "");
         assert!(new(&healthy, &stopped)[0].contains("'crm resource start bmc'"));
+        let of_n2 = cib("n2", "<nvpair id='r' name='target-role' value='Stopped'/>", "");
+        assert!(
+            matches!(&new(&healthy, &of_n2)[..], [n1, n2] if !n1.contains("bmc") && n2.contains("bmc"))
+        );
         assert!(new(&banned, &banned).is_empty() && new(&banned, &healthy).is_empty());
 
         let with_levels = |levels: &[&str]| {

@@ -80,6 +80,7 @@ pub use conditions::Condition;
 pub use daemon::{Daemon, manages_nothing, realtime_advice};
 pub use examination::{Examination, survey_members};
 pub use failover::failover_advice;
+pub use fencing::needless_delay;
 pub(crate) use fencing::newly_unfenceable;
 pub use order::cause_first;
 pub use remote::Attachment;

@@ -6,6 +6,7 @@ use crm_core::model::status::{self, NodeState};
 use crm_core::scheduler::model::{NodeIx, NodeKind};
 
 use super::code::MEMBERSHIP;
+use super::reported::CHECK_NETWORK;
 use super::{Assessment, Code, Daemon, Problem};
 use crm_messaging::config::address_of;
 
@@ -81,7 +82,9 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
     // A file may have been recorded at any time.
     if daemon.is_some() {
         for (name, ahead) in clocks_ahead(it, now) {
-            let text = format!("the clock of {name} is ahead of this node's by {ahead} s or more");
+            let text = format!(
+                "the clock of {name} is ahead of this node's, or has been: a result is dated {ahead} s in the future"
+            );
             all.push(clock(name, text));
         }
     }
@@ -136,7 +139,8 @@ fn offline(it: &Assessment, name: &str, daemon: Option<&Daemon>) -> Problem {
         let text =
             format!("{name} is offline: it was fenced or confirmed as off, and has not rejoined");
         let help = format!(
-            "'crm incident {name}' shows why; power {name} on, and run 'crm cluster start' there unless it starts at boot"
+            "'crm incident {name}' shows why; power {name} on, and run 'crm cluster start' there unless it starts at boot. \
+             If it is running, {CHECK_NETWORK}"
         );
         return Problem::new(Code::NodeOffline, name, text, help);
     }

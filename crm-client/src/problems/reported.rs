@@ -9,6 +9,9 @@ pub(super) const WATCH: &str = "'crm status --watch' shows the progress";
 const LOG: &str = "'crm corosync log' shows the daemon's log";
 const START_OTHERS: &str = "start the offline nodes: 'crm cluster start' on each of them. If they are all powered \
                             off, 'crm cluster continue' continues without them";
+/// A node behind a broken link looks as if it were off.
+pub(super) const CHECK_NETWORK: &str =
+    "check the network and the firewalls (by default UDP ports 5405 to 5412)";
 const MAKE_ROOM: &str = "free space on that disk; check it with 'df /var/lib/crm' and 'df -i /var/lib/crm' on that node";
 const DEFINE_DEVICE: &str =
     "define a fencing device, then 'crm configure property stonith-enabled=true'";
@@ -43,7 +46,10 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         (Code::NodeUnresponsive, node, format!("run 'crm cluster restart' on {node}"))
     };
     match trouble {
-        T::NoQuorum { .. } | T::NeedsDaemon { .. } => (Code::NoQuorum, "", START_OTHERS.into()),
+        T::NoQuorum { .. } => {
+            (Code::NoQuorum, "", format!("{START_OTHERS}. If they are running, {CHECK_NETWORK}"))
+        }
+        T::NeedsDaemon { .. } => (Code::NoQuorum, "", START_OTHERS.into()),
         T::QuorumDevice { .. } => {
             (Code::QuorumDevice, "", "'crm corosync status qdevice' shows its state".into())
         }
@@ -137,7 +143,12 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             (Code::FencingUnconfirmed, node, confirm(std::slice::from_ref(node)))
         }
         T::StartedAlone { nodes } | T::AwaitsStopped { nodes } | T::UnpromotedAlone { nodes, .. } => {
-            (Code::FencingUnconfirmed, first(nodes), confirm(nodes))
+            let help = format!(
+                "if {} is running, {CHECK_NETWORK}; otherwise {}",
+                nodes.join(", "),
+                confirm(nodes)
+            );
+            (Code::FencingUnconfirmed, first(nodes), help)
         }
         T::FencingContinues { node, .. } => {
             let help = format!("if it keeps failing, {}", confirm(std::slice::from_ref(node)));
@@ -177,4 +188,17 @@ fn start_on_corosync(node: &str) -> String {
     format!(
         "run 'crm cluster start' on {node}, or 'crm cluster import --keep-corosync' if it still uses Pacemaker"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_starts_alone_suspects_the_network_before_it_advises_a_power_off() {
+        let (_, _, help) = classify(&Trouble::StartedAlone { nodes: vec!["n1".into()] }, "n2");
+
+        let (before, _) = help.split_once("power n1 off").unwrap();
+        assert!(before.contains("firewalls") && before.contains("5405"), "{help}");
+    }
 }

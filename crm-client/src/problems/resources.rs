@@ -7,7 +7,9 @@ use crm_core::explain::{self, ResourceReport};
 use crm_core::model::status::history::base;
 use crm_core::scalar::is_true;
 use crm_core::scheduler::input::failcount;
-use crm_core::scheduler::model::{Cause, Cluster, HistoryOp, NodeIx, Role, RscIx, Task, View as _};
+use crm_core::scheduler::model::{
+    Cause, Cluster, HistoryOp, NodeIx, Resource, Role, RscIx, Task, View as _,
+};
 use crm_core::transition::OpKey;
 use crm_language::vocabulary::boolean;
 
@@ -239,7 +241,8 @@ impl Service<'_> {
             let text = format!("{name} does not run: {}", self.obstacles(leaf, &report));
             // Without a failed operation, no other problem advises the cleanup.
             if !self.unlisted_fail_counts().banned.is_empty() {
-                return Problem::new(Code::ResourceStopped, name, text, cleanup_help(name));
+                let help = failure_help(name, Some(&cluster[leaf]));
+                return Problem::new(Code::ResourceStopped, name, text, help);
             }
             return self.explained(Code::ResourceStopped, text);
         };
@@ -341,7 +344,8 @@ impl Service<'_> {
         let problem = |(nodes, before, after): (BTreeSet<NodeIx>, &str, &str)| {
             (!nodes.is_empty()).then(|| {
                 let text = format!("{name} {before} {} {after}", names(self.it, nodes));
-                Problem::new(Code::OperationFailed, name, text, cleanup_help(name))
+                let help = failure_help(name, Some(&self.it.cluster[self.leaves[0]]));
+                Problem::new(Code::OperationFailed, name, text, help)
             })
         };
         findings.into_iter().filter_map(problem).collect()
@@ -510,7 +514,7 @@ fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
         let node = &it.cluster[history.node].name;
         let text = describe::failure_text(&it.cluster, op, node);
 
-        let mut help = cleanup_help(name);
+        let mut help = failure_help(name, history.rsc.map(|rsc| &it.cluster[rsc]));
         if op.task == Some(Task::Start) && history.rsc.is_some_and(|rsc| can_be_reseeded(it, rsc)) {
             let id = base(name);
             help += &format!(
@@ -560,7 +564,18 @@ fn can_be_reseeded(assessment: &Assessment, rsc: RscIx) -> bool {
     is_built_in && instances.any(|instance| instance.role == Role::Promoted)
 }
 
-fn cleanup_help(name: &str) -> String {
+/// Whether this is a fence device whose failures expire. They do unless its own `failure-timeout` is 0.
+fn is_retried_device(resource: &Resource) -> bool {
+    let has_own_timeout = resource.meta.get("failure-timeout").is_some();
+    resource.is_fence_device && (resource.failure_timeout > 0 || !has_own_timeout)
+}
+
+/// `resource` is none if it has been deleted.
+fn failure_help(name: &str, resource: Option<&Resource>) -> String {
+    if resource.is_some_and(is_retried_device) {
+        return "'crm cluster fence-test' shows whether the device answers now; the failure expires by itself".into();
+    }
+
     let id = base(name);
     format!("see 'crm incident {id}'; fix the cause, then 'crm resource cleanup {id}'")
 }
@@ -597,16 +612,20 @@ mod tests {
 
     /// The advice for a primitive whose monitor has failed `count` times on n1.
     fn advice_after_failures(count: u32, meta: &str) -> String {
+        advice_for("class='ocf' provider='x' type='y'", count, meta)
+    }
+
+    fn advice_for(agent: &str, count: u32, meta: &str) -> String {
         let standing = "in_ccm='true' crmd='online' join='member' expected='member'";
         let cib = parse(&format!(
             "<cib validate-with='pacemaker-3.9' crm_feature_set='3.16.2' have-quorum='1' dc-uuid='1'>\
              <configuration><crm_config/>\
              <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources>\
-             <primitive id='app' class='ocf' provider='x' type='y'><meta_attributes id='m'>{meta}</meta_attributes>\
+             <primitive id='app' {agent}><meta_attributes id='m'>{meta}</meta_attributes>\
              </primitive></resources><constraints/></configuration><status><node_state id='1' uname='n1' {standing}>\
              <transient_attributes id='1'><instance_attributes id='t'>\
              <nvpair id='c' name='fail-count-app#monitor_10000' value='{count}'/></instance_attributes></transient_attributes>\
-             <lrm id='1'><lrm_resources><lrm_resource id='app' class='ocf' provider='x' type='y'>\
+             <lrm id='1'><lrm_resources><lrm_resource id='app' {agent}>\
              <lrm_rsc_op id='app_last_failure_0' operation='monitor' operation_key='app_monitor_10000' call-id='9' \
              rc-code='1' op-status='0' interval='10000' transition-key='1:1:0:00000000-0000-0000-0000-000000000001'/>\
              </lrm_resource></lrm_resources></lrm></node_state><node_state id='2' uname='n2' {standing}/></status></cib>"
@@ -623,6 +642,16 @@ mod tests {
         assert!(advice_after_failures(3, "").contains(BAN));
         assert!(!advice_after_failures(1, "").contains(BAN));
         assert!(!advice_after_failures(3, threshold).contains(BAN));
+    }
+
+    #[test]
+    fn a_fence_device_needs_a_cleanup_only_if_its_failures_do_not_expire() {
+        const DEVICE: &str = "class='stonith' type='fence_x'";
+        let never = "<nvpair id='e' name='failure-timeout' value='0'/>";
+
+        assert!(!advice_for(DEVICE, 1, "").contains("cleanup"));
+        assert!(advice_for(DEVICE, 1, never).contains("'crm resource cleanup app'"));
+        assert!(advice_after_failures(1, "").contains("'crm resource cleanup app'"));
     }
 
     #[test]

@@ -220,7 +220,7 @@ impl Assessment {
                 problem.code == Code::NodeNotFenceable && problem.is_about(Scope::Node, node)
             });
             if !is_reported {
-                let help = "repair the device, then run 'crm cluster fence-test'";
+                let help = "repair the device, or correct its address or password, then run 'crm cluster fence-test'";
                 self.problems.push(Problem::new(Code::NodeNotFenceable, node, reason, help));
             }
         }

@@ -18,6 +18,7 @@ use crm_language::Kind;
 use crm_language::configuration::{Configuration, Object};
 use crm_messaging::config::{ClusterConf, EngineKind};
 
+use super::reported::WATCH;
 use super::{Code, Daemon, Problem};
 use crate::service::Observed;
 use crate::service::readiness::Readiness;
@@ -96,6 +97,20 @@ fn unfit(cib: &Element, trouble: Trouble) -> Option<Unfit> {
         }
         _ => None,
     }
+}
+
+/// The members that a device is about to reset. The coordinator treats them as if in standby.
+fn awaiting_reset(state: &StateReply) -> Vec<Unfit> {
+    let is_online = |node: &str| state.members.iter().any(|it| it.name == node && it.online);
+    let fencings = state.fencing.iter().filter(|it| it.action != "on" && is_online(&it.target));
+
+    let unfit = |node: &str| Unfit {
+        node: node.into(),
+        resource: None,
+        reason: format!("{node} is being fenced"),
+        remedy: WATCH.into(),
+    };
+    fencings.map(|fencing| unfit(&fencing.target)).collect()
 }
 
 /// Whether an agent has ruled out the promotion of its instance. Its conditions then explain what the score does not.
@@ -256,6 +271,7 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
             .into_iter()
             .flat_map(Daemon::troubles)
             .filter_map(|trouble| unfit(cib, trouble))
+            .chain(state.into_iter().flat_map(awaiting_reset))
             .collect(),
         stale_copies: daemon.map(|daemon| stale_copies(&daemon.observed)).unwrap_or_default(),
         lossy_instances: daemon

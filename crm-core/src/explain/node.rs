@@ -1,5 +1,6 @@
 //! Why a node is in the state it is in.
 
+use crate::model::status::planning::AWAITS_RESET;
 use crate::scheduler::Plan;
 use std::sync::Arc;
 
@@ -90,6 +91,8 @@ pub(super) fn unavailable(plan: &Plan, node: NodeIx) -> Option<&'static str> {
         Some("it is still joining")
     } else if n.standby_on_fail {
         Some("it is in standby because an operation with on-fail=standby failed")
+    } else if n.attr(AWAITS_RESET).is_some() {
+        Some("it has rejoined, but is still being fenced")
     } else if n.standby {
         Some("it is in standby")
     } else if n.maintenance {

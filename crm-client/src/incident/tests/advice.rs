@@ -31,6 +31,6 @@ fn the_wait_for_a_new_ring_is_not_blamed_on_the_fence_device() {
 fn a_device_that_acts_or_confirms_late_is_slow() {
     for (reset_at, confirmed_at) in [(70_000, 73_100), (60_100, 65_000)] {
         let advice = advice_on_fencing(reset_at, confirmed_at);
-        assert!(advice.contains("A faster device"), "{advice}");
+        assert!(advice.ends_with("A faster device shortens that."), "{advice}");
     }
 }

@@ -52,5 +52,10 @@ fn the_choice_of_a_node_names_the_decisive_constraint() {
         Placement { resource: "app".into(), ..Story::failover().0.only().placements.remove(0) };
     let why = choice::explain(&plan, &placement).unwrap();
     assert!(why.contains("best score") && why.contains("'near'"), "{why}");
-    assert_eq!(choice::explain(&plan, &Placement { node: "n1".into(), ..placement }), None);
+    assert_eq!(choice::explain(&plan, &Placement { node: "n1".into(), ..placement.clone() }), None);
+
+    let mut while_fenced = parse(&input).unwrap();
+    crm_core::model::status::planning::evacuate_before_reset(&mut while_fenced, "n1");
+    let why = choice::explain(&choice::replay(&while_fenced).unwrap(), &placement).unwrap();
+    assert!(why.ends_with("(n1: it has rejoined, but is still being fenced)"), "{why}");
 }

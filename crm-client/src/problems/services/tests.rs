@@ -440,6 +440,18 @@ fn a_demoted_clone_is_not_up() {
 }
 
 #[test]
+fn a_member_that_is_being_fenced_is_no_protection() {
+    let mut pair = Pair::new();
+    let fencing = &mut pair.daemon.reply.as_mut().unwrap().fencing;
+    fencing.push(Default::default());
+    fencing[0].target = "n2".into();
+    fencing[0].action = "reboot".into();
+
+    let problems = pair.assess().problems;
+    assert!(problems.iter().any(|problem| problem.code == Code::ProtectionLost), "{problems:#?}");
+}
+
+#[test]
 fn a_disproved_device_is_critical_even_if_another_one_works() {
     let mut pair = Pair::new();
     let disproved = Trouble::DeviceDisproved { device: "power".into(), node: "n1".into() };

@@ -11,6 +11,9 @@ use crate::cib::{Element, remote, restart};
 /// offline, and leave those resources alone.
 const HELD: &str = "holds_resources";
 
+/// The node attribute that tells the standby of [`evacuate_before_reset`] from an administrator's.
+pub(crate) const AWAITS_RESET: &str = "#awaits-reset";
+
 impl NodeState<'_> {
     /// Whether [`hold_on_remote_node`] has been applied to this node.
     pub(crate) fn holds_resources(self) -> bool {
@@ -25,6 +28,13 @@ pub fn hold_on_remote_node(input: &mut Element, node: &str, is_held: impl Fn(&st
         let mut state = status.node(node, node);
         state.set(HELD, Some("true"));
         state.retain_resources(|history| is_held(history.id()));
+    }
+}
+
+/// Shows a member as in standby, because a fence device is about to reset it.
+pub fn evacuate_before_reset(input: &mut Element, node: &str) {
+    for attribute in ["standby", AWAITS_RESET] {
+        StatusMut::new(input).set_transient(node, attribute, Some("true"));
     }
 }
 

@@ -185,6 +185,11 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
     if let Some(note) = state.and_then(|state| untested_fencing(&state.untested_fencing)) {
         session.note(note);
     }
+    if let Some(note) =
+        state.and_then(|state| problems::needless_delay(&assessment.cib, state, Moment::now()))
+    {
+        session.note(note);
+    }
     for line in &advice {
         session.printer.say(&line.message());
     }

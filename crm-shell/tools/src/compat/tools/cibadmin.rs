@@ -534,8 +534,9 @@ fn selected(path: &str, cib: &Element) -> Result<Vec<Vec<usize>>, Failure> {
     match XPath::parse(path) {
         Ok(parsed) => Ok(parsed.select(cib)),
         Err(why) => {
-            let text =
-                format!("No such device or address\ncibadmin: '{path}' is not a path: {why}");
+            let text = format!(
+                "No such device or address\ncibadmin: the XPath expression is invalid: {why}"
+            );
             Err(Failure::call(Exit::NO_SUCH, &text))
         }
     }

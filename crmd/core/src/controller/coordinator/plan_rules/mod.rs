@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
 use crm_core::model::properties::{name, override_value};
-use crm_core::model::status::StatusMut;
+use crm_core::model::status::planning;
 use crm_core::transition::Graph;
 use crm_rules::plan::{DaemonRules, Selection, Situation, Verdict};
 
@@ -106,7 +106,7 @@ impl DaemonRules for Live<'_> {
     /// Shows the nodes in `to_evacuate` as in standby, because their fencing is about to reset them.
     fn evacuate_rejoined_targets(&self, input: &mut Element) {
         for node in self.to_evacuate {
-            StatusMut::new(input).set_transient(node, "standby", Some("true"));
+            planning::evacuate_before_reset(input, node);
         }
     }
 

@@ -130,7 +130,8 @@ async fn a_monitor_that_waits_for_a_fencing_does_not_delay_a_stop() {
 #[tokio::test]
 async fn a_survey_gives_way_and_is_completed_afterwards() {
     let bench = bench(&["hold-list", "hold-off-n2"]);
-    let (device, nodes) = (device(&[]), ["n1".to_owned()]);
+    let device = device(&[]);
+    let nodes = ["n1".to_owned()];
 
     let (survey, ()) =
         tokio::join!(bench.lrm.survey(&device, &nodes, LONG), fence_during(&bench, "list"));

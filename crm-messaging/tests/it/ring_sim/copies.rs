@@ -40,7 +40,8 @@ fn assert_copy_is_refused(world: &World, id: NodeId) {
 fn copies_are_refused_and_change_no_view() {
     seeds::run(0..100, 12, |seed| {
         let mut world = calm_world(seed, [2, 3, 5][seed as usize % 3], 1 + seed as usize / 3 % 2);
-        let (ids, before) = (world.ids(), rings(&world));
+        let ids = world.ids();
+        let before = rings(&world);
         world.network.loss = world.rng.below(3);
         world.network.duplicates = world.rng.below(30);
         world.network.replays = world.rng.below(10);
@@ -124,6 +125,7 @@ fn a_reboot_is_as_fast_as_a_restart_unless_it_takes_no_time() {
     }
 
     // The peers wait for 300 ms of silence, and then for the next full-size probe.
-    let (restart, reboot) = (time_to_rejoin(false, ms(0)), time_to_rejoin(true, ms(0)));
+    let restart = time_to_rejoin(false, ms(0));
+    let reboot = time_to_rejoin(true, ms(0));
     assert!(restart < reboot && reboot <= restart + ms(300 + 200), "{restart:?}, {reboot:?}");
 }

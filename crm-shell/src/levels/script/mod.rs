@@ -245,7 +245,8 @@ fn run(session: &mut Session, call: &Call<'_>) -> Outcome {
 }
 
 fn arguments(session: &mut Session, call: &Call<'_>) -> Result<(Wizard, Values), Failure> {
-    let (wizard, mut values) = (find_any(session, &call.arguments[0].text)?, values(call, 1)?);
+    let wizard = find_any(session, &call.arguments[0].text)?;
+    let mut values = values(call, 1)?;
     ask_missing(session, &form(&wizard, &values), &mut values);
     Ok((wizard, values))
 }

@@ -130,7 +130,8 @@ impl<'a> Target<'a> {
 
     /// Refuses a machine that cannot be the node. `is_forced` accepts a UUID that is no node's.
     pub fn verify(self, machine: &Machine, is_forced: bool) -> Result<(), Message> {
-        let (node, name) = (self.node, machine.label());
+        let node = self.node;
+        let name = machine.label();
         let is_owner = |uuid: &Uuid| machine.uuid.is_some_and(|other| uuid.matches(other));
         let owner = self.identities.iter().find(|(_, uuid)| is_owner(uuid));
         let is_comparable = machine.uuid.is_some() && self.identities.contains_key(node);
@@ -157,7 +158,8 @@ impl<'a> Target<'a> {
 impl Machine {
     /// Its name and its outlet, for messages.
     pub fn label(&self) -> String {
-        let (name, outlet) = (self.name.escape_debug(), self.outlet.escape_debug());
+        let name = self.name.escape_debug();
+        let outlet = self.outlet.escape_debug();
         if self.outlet.is_empty() {
             "the server".into()
         } else if self.name.is_empty() || self.name == self.outlet {

@@ -69,7 +69,8 @@ fn proxmox(query: &Query<'_>) -> Result<Vec<Machine>> {
             is_on: guest["status"] == "running",
             ..Machine::default()
         };
-        let (host, id) = (encode(&text(&guest["node"])), encode(&machine.outlet));
+        let host = encode(&text(&guest["node"]));
+        let id = encode(&machine.outlet);
         (machine, format!("/api2/json/nodes/{host}/qemu/{id}/config"))
     });
 

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crm_api::topic::MAX_DEVICE_TEST;
 use crm_core::devices::{is_sbd, is_self_fencing};
 use crm_lrm::fencing::{Doubt, PowerStatus, Surveys};
-use crm_lrm::stonith::allows_status_query;
+use crm_lrm::stonith::{self, allows_status_query};
 use crm_lrm::{FenceDevice, Lrm, Survey};
 use crmd_core::controller::{Controller, called_off, not_reset};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// How long a device may take for everything that it is asked.
-const LIMIT: Duration = Duration::from_secs(20);
+/// How long a device may take for everything that it is asked, unless one of its own timeouts is longer.
+const USUAL_LIMIT: Duration = Duration::from_secs(20);
 
 /// Another member may have the only session of a device, so a failed query is repeated after this time.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -58,7 +59,6 @@ impl Cluster {
 pub(crate) async fn ask(lrm: &Lrm, cluster: Cluster) -> Surveys {
     let Cluster { devices, levels, watchdog, ignoring_sbd, local, online, refused, disproved } =
         cluster;
-    let deadline = Instant::now() + LIMIT;
     let nodes: Arc<Vec<String>> = Arc::new(levels.keys().cloned().collect());
     let asked: Vec<_> = devices
         .into_iter()
@@ -69,14 +69,16 @@ pub(crate) async fn ask(lrm: &Lrm, cluster: Cluster) -> Surveys {
             // "Off" from a device that was wrong before means nothing, even if the node is now absent.
             let misjudged = refused.iter().filter(|(id, _)| *id == device.id).map(|(_, node)| node);
             let online: Vec<String> = online.iter().chain(misjudged).cloned().collect();
+            let limit = limit_of(&device);
+            let deadline = Instant::now() + limit;
             let late = Survey {
                 device: device.id.clone(),
                 agent: device.agent.kind.clone(),
-                trouble: format!("it does not answer within {} s", LIMIT.as_secs()),
+                trouble: format!("it does not answer within {} s", limit.as_secs()),
                 ..Survey::default()
             };
             tokio::spawn(async move {
-                let survey = lrm.survey(&device, &nodes, LIMIT);
+                let survey = lrm.survey(&device, &nodes, limit);
                 let mut survey = timeout_at(deadline, survey).await.unwrap_or(late);
                 for (host, status) in query_outlets(&lrm, &device, &survey, &local, deadline).await
                 {
@@ -106,6 +108,11 @@ pub(crate) async fn ask(lrm: &Lrm, cluster: Cluster) -> Surveys {
     Surveys { devices, levels, watchdog }
 }
 
+fn limit_of(device: &FenceDevice) -> Duration {
+    let own = ["monitor", "off", "reboot"].map(|action| stonith::timeout(&device.params, action));
+    own.into_iter().flatten().fold(USUAL_LIMIT, Duration::max).min(MAX_DEVICE_TEST)
+}
+
 /// Asks a device about each other node that it covers. Its monitor does not notice a wrong outlet or name of a virtual machine.
 async fn query_outlets(
     lrm: &Lrm,
@@ -121,7 +128,8 @@ async fn query_outlets(
 
     let mut answers = Vec::new();
     for host in survey.hosts.iter().filter(|host| *host != local) {
-        let status = query_outlet(|| lrm.power_status(device, host, LIMIT), deadline).await;
+        let status =
+            query_outlet(|| lrm.power_status(device, host, limit_of(device)), deadline).await;
         answers.push((host.clone(), status));
     }
     answers
@@ -164,7 +172,7 @@ fn record_outlet(survey: &mut Survey, node: String, is_online: bool, status: Opt
             reason
         }
         Some(PowerStatus::Busy | PowerStatus::TimedOut(_)) | None => {
-            format!("its outlet was not checked within {} s; --for-real tests it", LIMIT.as_secs())
+            "its outlet was not checked in time; --for-real tests it".into()
         }
     };
     survey.doubts.push(Doubt { node, reason });

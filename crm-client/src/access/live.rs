@@ -564,8 +564,7 @@ impl Access for LiveAccess {
 
     fn query_nodes(&mut self, topic: &Topic, nodes: &[String]) -> Result<Vec<proto::FileCopy>> {
         let query = proto::NodeQuery { topic: topic.encode(), nodes: nodes.into() };
-        let work = if matches!(topic, Topic::Task(_)) { topic.timeout() } else { Duration::ZERO };
-        self.call(self.timeout + work, async |c| {
+        self.call(self.timeout + topic.timeout(), async |c| {
             Ok(c.query_nodes(query).await?.into_inner().copies)
         })
     }

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::history_query::Part;
 use crate::task::Task;
 
+/// The longest that a member tests one fence device.
+pub const MAX_DEVICE_TEST: Duration = Duration::from_secs(120);
 /// The most units or agents that one query may name.
 pub const MAX_NAMES: usize = 1000;
 /// The most bytes of an encoded topic.
@@ -116,10 +118,8 @@ impl Topic {
     /// How long the members may take to reply.
     pub fn timeout(&self) -> Duration {
         Duration::from_secs(match self {
-            Topic::FenceDevices
-            | Topic::AgentLog(_)
-            | Topic::Readiness
-            | Topic::TestNotification => 25,
+            Topic::FenceDevices => MAX_DEVICE_TEST.as_secs() + 5,
+            Topic::AgentLog(_) | Topic::Readiness | Topic::TestNotification => 25,
             Topic::Task(task) => task.timeout().as_secs() + 15,
             _ => 15,
         })

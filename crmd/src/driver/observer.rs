@@ -140,7 +140,10 @@ impl Observer {
         if event.code() == Some(Code::ConditionEnded) {
             self.task(Duty::Readiness).schedule.note_change(now);
         }
-        if event.code() == Some(Code::Cleanup) {
+        let has_started =
+            event.code() == Some(Code::Result) && event.action == "start" && !event.failed;
+        if event.code() == Some(Code::Cleanup) || (has_started && self.devices.has(&event.resource))
+        {
             self.devices.retry(now);
         }
     }

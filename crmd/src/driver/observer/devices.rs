@@ -65,7 +65,11 @@ impl Devices {
         }
     }
 
-    /// An administrator may have repaired the failed ones.
+    pub fn has(&self, id: &str) -> bool {
+        self.all.contains_key(id)
+    }
+
+    /// The failed ones may have been repaired.
     pub fn retry(&mut self, now: Duration) {
         self.all.values_mut().filter(|it| it.has_failed).for_each(|it| it.due = now);
     }

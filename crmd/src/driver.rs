@@ -285,14 +285,16 @@ impl Driver {
         self.late_plan = self.parts.planner.every_second();
         self.report_troubles()?;
 
-        let Parts { events, observer, .. } = &mut self.parts;
+        let Parts { events, observer, group, .. } = &mut self.parts;
         events.save_ledger(self.controller.observations().ledger());
-        let observer_input = observer.every_second(
-            &self.controller,
-            events.alert_failures(),
-            self.started.elapsed(),
-        );
-        if let Some(input) = observer_input {
+        // A refused copy must not send alarms about the services of the real cluster.
+        if !group.engine().is_refused()
+            && let Some(input) = observer.every_second(
+                &self.controller,
+                events.alert_failures(),
+                self.started.elapsed(),
+            )
+        {
             self.step(input)?;
         }
 

@@ -63,6 +63,7 @@ fn refusal(stage: &Stage) -> Result<(), Failed> {
 
     boot_copy(stage)?;
     until(stage, COPY, "crm status 2>&1 | grep 'refused as a copy of n1'")?;
+    stage.sh(COPY, "! crm status 2>&1 | grep -E 'clearstate|no-quorum'")?;
     until(stage, "n1", "crm status 2>&1 | grep 'two machines claim to be n1'")?;
     prints(stage, "n2", "crm --json status", "node-duplicated")?;
 

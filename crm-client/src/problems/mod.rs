@@ -57,6 +57,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crm_api::trouble::Trouble;
 use crm_assess::Situation;
 use crm_core::cib::{Element, upgrade};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
@@ -284,6 +285,12 @@ impl Assessment {
         // These checks need the present time and the members' reports. A file may have been recorded at any time.
         if let Some(daemon) = daemon {
             assessment.check_live_cluster(daemon, now, &mut problems);
+        }
+
+        // The other problems of a refused copy follow from that, and their advice would harm the real cluster.
+        let is_copy = |trouble: &Trouble| matches!(trouble, Trouble::Copy { .. });
+        if daemon.is_some_and(|daemon| daemon.troubles().iter().any(is_copy)) {
+            problems.retain(|problem| problem.code == Code::NodeDuplicated);
         }
 
         order::worst_first(&mut problems);

@@ -157,11 +157,6 @@ impl<'a> Readiness<'a> {
             return;
         }
 
-        if first.need == Need::Ports {
-            self.compare_ports(checks);
-            return;
-        }
-
         let variants = variants(checks);
         let digests: BTreeSet<&str> = variants.iter().map(|variant| variant.digest).collect();
         let differs = digests.len() > 1;
@@ -216,27 +211,6 @@ impl<'a> Readiness<'a> {
                 && !mentions_subject(report, check)
                 && runs_any(self.cib, node, &check.resources)
         })
-    }
-
-    /// A takeover must not close a port on which the active node serves.
-    fn compare_ports(&mut self, checks: &[NodeCheck<'a>]) {
-        let variants = variants(checks);
-        let resources = Vec::from_iter(checks.iter().flat_map(|own| own.check.resources.clone()));
-        let active = variants.iter().find(|variant| runs_any(self.cib, variant.node, &resources));
-        let Some(active) = active else { return };
-
-        for &NodeCheck { node, check } in checks {
-            let Outcome::Present(own) = &check.outcome else { continue };
-            let is_lacking = |port: &&str| !own.split_whitespace().any(|open| open == *port);
-            let lacking = Vec::from_iter(active.digest.split_whitespace().filter(is_lacking));
-
-            if !lacking.is_empty() && !runs_any(self.cib, node, &check.resources) {
-                let ports = lacking.join(", ");
-                let reason =
-                    format!("it would not listen on port {ports}, as {} does", active.node);
-                self.defects.push(Defect { node, check, reason });
-            }
-        }
     }
 
     /// A node can take a database over only if it finds the files that the active node writes.
@@ -463,10 +437,7 @@ fn describe(need: Need, subject: &str) -> String {
         Need::Test => format!("the test '{subject}'"),
         Need::Certificate => format!("the expiry date of {subject}"),
         Need::Directory => format!("the list of the files {subject}"),
-        Need::Ports => format!("the ports in {subject}"),
-        Need::ListeningAddress => format!("the address {subject}"),
         Need::File
-        | Need::Site
         | Need::DataFiles
         | Need::Alert
         | Need::Import
@@ -514,12 +485,6 @@ impl Defect<'_> {
             Need::Certificate => format!("install the current certificate on {node}"),
             Need::Secret => "set the secret again".into(),
             Need::Test => format!("run '{subject}' on {node}, and correct what it reports"),
-            Need::Site => format!("copy the files of the site to {node}"),
-            Need::Ports => format!(
-                "enable the same sites on all nodes, or accept the difference with 'crm resource meta {} set readiness-checks presence'",
-                self.check.resources.first().map_or("RESOURCE", String::as_str)
-            ),
-            Need::ListeningAddress => format!("correct the configuration on {node}"),
             Need::Directory | Need::Disk | Need::Resource | Need::Other => {
                 format!("correct that on {node}")
             }

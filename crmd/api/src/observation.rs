@@ -94,14 +94,7 @@ pub enum Need {
     Import,
     /// That a server's certificate has not expired. The subject is its path.
     Certificate,
-    /// The files in a web server's document root.
-    Site,
-    /// The ports in a web server's configuration, whose main file is the subject. The digest consists of their
-    /// numbers, separated by blanks.
-    Ports,
-    /// That a web server can listen on an IP address, which is the subject.
-    ListeningAddress,
-    /// Something that only a newer release knows.
+    /// Something that only another release checks.
     #[serde(other)]
     Other,
 }

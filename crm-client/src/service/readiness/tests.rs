@@ -15,16 +15,6 @@ fn report(outcome: Outcome) -> NodeReport {
     NodeReport { checks: vec![check], checked_at: Some(100), ..NodeReport::default() }
 }
 
-/// A status in which `web` runs on n1.
-fn web_on_n1() -> Element {
-    parse(
-        "<cib><status><node_state id='1' uname='n1'><lrm id='1'><lrm_resources><lrm_resource id='web'>\
-         <lrm_rsc_op id='web_last_0' operation='start' interval='0' call-id='1' rc-code='0' op-status='0'/>\
-         </lrm_resource></lrm_resources></lrm></node_state></status></cib>",
-    )
-    .unwrap()
-}
-
 fn passing() -> NodeReport {
     report(Outcome::Present(String::new()))
 }
@@ -102,26 +92,6 @@ fn a_program_that_only_the_unit_of_the_standby_names_is_missed() {
 }
 
 #[test]
-fn an_empty_document_root_stays_a_defect_after_a_failover() {
-    let cib = web_on_n1();
-    let is_defect = |active: Outcome, standby: Outcome| {
-        let mut observed = Observed::default();
-        for (node, outcome) in [("n1", active), ("n2", standby)] {
-            let mut report = report(outcome);
-            report.checks[0].need = Need::Site;
-            observed.reports.insert(node.into(), report);
-        }
-        !Readiness::new(&cib, &observed).defects.is_empty()
-    };
-    let filled = || Outcome::Present(String::new());
-    let absent = || Outcome::Absent("the root is empty".into());
-
-    assert!(is_defect(filled(), absent()));
-    assert!(is_defect(absent(), filled()));
-    assert!(!is_defect(absent(), absent()));
-}
-
-#[test]
 fn only_a_missing_file_is_to_be_restored() {
     let remedy = |need, outcome| {
         let check = Check { need, ..report(outcome).checks.remove(0) };
@@ -138,19 +108,16 @@ fn only_a_missing_file_is_to_be_restored() {
 }
 
 #[test]
-fn a_standby_needs_every_port_of_the_active_node() {
-    let cib = web_on_n1();
-    let defects = |active: &str, standby: &str| -> Vec<String> {
-        let mut observed = Observed::default();
-        for (node, ports) in [("n1", active), ("n2", standby)] {
-            let mut report = report(Outcome::Present(ports.into()));
-            report.checks[0].need = Need::Ports;
-            observed.reports.insert(node.into(), report);
-        }
-        let found = Readiness::new(&cib, &observed).defects;
-        found.iter().map(|defect| format!("{}: {}", defect.node, defect.reason)).collect()
-    };
+fn the_kinds_of_checks_that_only_release_0_5_makes_are_still_read() {
+    let json = r#"{"checked_at": 100, "checks": [
+        {"need": "ports", "subject": "/etc/nginx/nginx.conf", "resources": ["web"], "outcome": {"present": "80"}},
+        {"need": "site", "subject": "the document root /srv", "resources": ["web"], "outcome": {"absent": "it is empty"}}
+    ], "unchecked": [
+        {"need": "listening-address", "subject": "192.0.2.1", "resources": ["web"], "reason": "", "is_expected": true}
+    ]}"#;
+    let older: NodeReport = serde_json::from_str(json).unwrap();
 
-    assert_eq!(defects("80 8080", "80"), ["n2: it would not listen on port 8080, as n1 does"]);
-    assert!(defects("80", "80 8080").is_empty());
+    let of_older_standby = results(passing(), Some(older.clone()), "web");
+    assert_eq!(of_older_standby, [(Passed, false), (CouldNotTell, true), (CouldNotTell, true)]);
+    assert_eq!(results(older, Some(passing()), "web"), [(Passed, false)]);
 }

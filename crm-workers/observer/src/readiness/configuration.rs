@@ -1,13 +1,10 @@
 //! Finds the files of a configuration, so that the nodes can compare them. Whether it is valid is for the server to say.
 
 use std::collections::BTreeSet;
-use std::fs::DirEntry;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use crm_api::observation::{Need, Outcome};
 use jiff::Timestamp;
-use nix::unistd::User;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -15,16 +12,9 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, RootCertStore};
 
 use super::host::Host;
-use super::{command, sites};
 
 /// The most files of one configuration.
 const MAX_FILES: usize = 200;
-/// The most paths that the user of a web server tries. Each takes a process.
-const MAX_WORKER_PATHS: usize = 30;
-/// What a new file system and Debian's package of nginx put into a document root.
-const NO_CONTENT: [&str; 2] = ["lost+found", "index.nginx-debian.html"];
-/// The original of the page that Debian's package of Apache copies there as `index.html`.
-const APACHES_PAGE: &str = "/usr/share/apache2/default-site/index.html";
 /// Where applications create their own directories, which a node lacks until they have run there.
 const APPLICATION_STATE: [&str; 3] = ["/var/lib", "/var/cache", "/var/tmp"];
 
@@ -34,8 +24,6 @@ pub struct Content {
     pub lines: Vec<String>,
     /// Some of it is on storage that a standby may lack.
     pub is_partial: bool,
-    /// The document roots of a web server's sites.
-    pub roots: BTreeSet<String>,
 }
 
 impl Host<'_> {
@@ -74,18 +62,14 @@ impl Host<'_> {
                     "includeoptional" if !value.contains('*') => {}
                     "include" | "includeoptional" | "!include" => waiting.push(root.join(value)),
                     "!includedir" => waiting.push(root.join(value).join("*.cnf")),
-                    // The servers' own tests accept an expired certificate and a missing password file.
+                    // The servers' own tests accept an expired certificate.
                     "ssl_certificate" | "sslcertificatefile" => self.certificate(&root.join(value)),
-                    "auth_basic_user_file" | "authuserfile" if value.starts_with('/') => {
-                        self.path(Path::new(value));
-                    }
                     _ => {}
                 }
             }
             for certificate in lines.iter().flat_map(|line| bound_certificates(line)) {
                 self.certificate(certificate);
             }
-            content.roots.extend(sites::roots(&lines).into_iter().map(String::from));
             content.lines.extend(lines);
         }
         content
@@ -126,76 +110,6 @@ impl Host<'_> {
         }
     }
 
-    /// A root without files counts only if it has some on another node.
-    pub fn document_roots(&mut self, content: &Content) {
-        for root in &content.roots {
-            self.document_root(Path::new(root));
-        }
-    }
-
-    /// Has the user of nginx's workers try the document roots and the password files, which its own test does not.
-    /// A refusal counts only if another node has none.
-    pub fn worker_access(&mut self, content: &Content) {
-        let Some((user, group)) = worker(content) else { return };
-        // The server's test reports a user that is missing.
-        let Ok(Some(User { uid, gid, .. })) = User::from_name(user) else { return };
-        let group = group.map_or_else(|| gid.to_string(), String::from);
-
-        let mut paths = worker_paths(content);
-        paths.retain(|(_, path)| {
-            self.storage.obstacle(path).is_none() && !is_application_state(path) && path.exists()
-        });
-        if paths.len() > MAX_WORKER_PATHS {
-            let subject = format!("the access of {user} to further files");
-            self.skip(Need::Resource, &subject, &format!("only {MAX_WORKER_PATHS} are tried"));
-        }
-
-        for (mode, path) in paths.iter().take(MAX_WORKER_PATHS) {
-            let subject = format!("the access of {user} to {}", path.display());
-            match command::permits(&uid.to_string(), &group, mode, path, self.deadline) {
-                Ok(is_permitted) => {
-                    let reason = format!("the user {user} may not read {}", path.display());
-                    self.expect(Need::Resource, &subject, is_permitted, reason);
-                }
-                Err(reason) => self.skip(Need::Resource, &subject, &reason),
-            }
-        }
-    }
-
-    /// Hidden files, such as ACME challenges, are no content.
-    fn document_root(&mut self, path: &Path) {
-        let subject = format!("the document root {}", path.display());
-        if !self.can_reach(Need::Site, &subject, path) {
-            return;
-        }
-
-        let is_content = |entry: DirEntry| {
-            let name = entry.file_name();
-            let is_hidden = name.as_encoded_bytes().starts_with(b".");
-            !is_hidden
-                && !NO_CONTENT.iter().any(|own| name == *own)
-                && !is_apaches_page(&entry.path())
-        };
-        let lack = match path.read_dir().map(|entries| entries.flatten().any(is_content)) {
-            Ok(true) => return self.add(Need::Site, &subject, Outcome::Present(String::new())),
-            Ok(false) => "is empty",
-            Err(error) if error.kind() == ErrorKind::NotFound => "does not exist",
-            Err(error) => {
-                return self.skip(Need::Site, &subject, &format!("it cannot be read: {error}"));
-            }
-        };
-
-        if self.may_be_created(path) {
-            return self.skip(Need::Site, &subject, "it may be filled when the service starts");
-        }
-        self.add(Need::Site, &subject, Outcome::Absent(format!("{} {lack}", path.display())));
-    }
-
-    /// Whether a directory may be created or filled only when the service starts.
-    fn may_be_created(&self, path: &Path) -> bool {
-        self.may_be_prepared || is_application_state(path)
-    }
-
     /// A missing one counts only if another node has it.
     fn directory(&mut self, path: &Path) {
         let name = path.to_string_lossy();
@@ -203,7 +117,8 @@ impl Host<'_> {
             return;
         }
 
-        if self.may_be_created(path) && !path.exists() {
+        let is_application_state = APPLICATION_STATE.iter().any(|top| path.starts_with(top));
+        if (self.may_be_prepared || is_application_state) && !path.exists() {
             return self.skip(Need::File, &name, "it may be created when the service starts");
         }
         self.path(path);
@@ -229,40 +144,6 @@ impl Host<'_> {
         self.add(Need::Directory, &subject, Outcome::Present(names.join("/")));
         names.iter().map(|name| directory.join(name)).collect()
     }
-}
-
-fn is_apaches_page(file: &Path) -> bool {
-    if !file.ends_with("index.html") {
-        return false;
-    }
-    let Ok(original) = std::fs::read(APACHES_PAGE) else { return false };
-
-    let has_its_size =
-        file.metadata().is_ok_and(|metadata| metadata.len() == original.len() as u64);
-    has_its_size && std::fs::read(file).is_ok_and(|content| content == original)
-}
-
-/// The user and the group in nginx's directive `user`.
-fn worker(content: &Content) -> Option<(&str, Option<&str>)> {
-    let values =
-        content.lines.iter().find_map(|line| line.strip_prefix("user ")?.split(';').next())?;
-    let mut words = values.split_whitespace();
-    Some((words.next()?, words.next()))
-}
-
-/// What nginx opens only for a request, each with the option of `test` for the access that it needs. The
-/// most important come first.
-fn worker_paths(content: &Content) -> Vec<(&'static str, PathBuf)> {
-    let all = content.lines.iter().flat_map(|line| directives(line));
-    let password_files = all.filter(|(keyword, _)| keyword == "auth_basic_user_file");
-
-    let password_files = BTreeSet::from_iter(password_files.map(|(_, file)| PathBuf::from(file)));
-    let roots = || content.roots.iter().map(PathBuf::from);
-
-    let mut paths = Vec::from_iter(password_files.into_iter().map(|file| ("-r", file)));
-    paths.extend(roots().map(|root| ("-x", root)));
-    paths.extend(roots().map(|root| ("-r", root.join("index.html"))));
-    paths
 }
 
 /// When a certificate expires.
@@ -316,11 +197,6 @@ fn directive(statement: &str) -> Option<(String, &str)> {
     is_literal.then(|| (keyword.to_ascii_lowercase(), value))
 }
 
-/// Whether a path is among those that an application may set up when it starts.
-fn is_application_state(path: &Path) -> bool {
-    APPLICATION_STATE.iter().any(|directory| path.starts_with(directory))
-}
-
 #[cfg(test)]
 mod tests {
     use crm_api::observation::Check;
@@ -330,52 +206,19 @@ mod tests {
     use crate::readiness::storage::Storage;
 
     /// The reasons for what this machine lacks of a configuration.
-    fn absences(text: &str, may_be_prepared: bool) -> Vec<String> {
+    fn absences(text: &str) -> Vec<String> {
         let main = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&main, text).unwrap();
 
         let storage = Storage::default();
-        let mut host = Host { may_be_prepared, ..Host::new(&storage, &[]) };
-        let content = host.configuration(main.path(), |_| true);
-        host.document_roots(&content);
+        let mut host = Host::new(&storage, &[]);
+        host.configuration(main.path(), |_| true);
 
         let reasons = host.found.into_iter().filter_map(|finding| match finding {
             Finding::Result(Check { outcome: Outcome::Absent(reason), .. }) => Some(reason),
             _ => None,
         });
         reasons.collect()
-    }
-
-    #[test]
-    fn a_document_root_is_expected_unless_the_service_may_create_it() {
-        let nginx = "server { root /no-such-site; location /a { root /; } }";
-        assert_eq!(absences(nginx, false), ["/no-such-site does not exist"]);
-        assert_eq!(absences("DocumentRoot \"/no-such-site\"", false), absences(nginx, false));
-
-        assert!(absences(nginx, true).is_empty());
-        assert!(
-            absences("root html; root /srv/$host; root /var/lib/no-such-app;", false).is_empty()
-        );
-    }
-
-    #[test]
-    fn a_document_root_is_expected_to_have_files() {
-        let root = tempfile::tempdir_in("/tmp").unwrap();
-        let text = format!("root {};", root.path().display());
-        std::fs::create_dir(root.path().join(".well-known")).unwrap();
-        std::fs::create_dir(root.path().join("lost+found")).unwrap();
-        std::fs::write(root.path().join("index.nginx-debian.html"), "").unwrap();
-        assert_eq!(absences(&text, false), [format!("{} is empty", root.path().display())]);
-        assert!(absences(&text, true).is_empty());
-
-        std::fs::write(root.path().join("index.html"), "").unwrap();
-        assert!(absences(&text, false).is_empty());
-    }
-
-    #[test]
-    fn a_password_file_is_expected() {
-        let reasons = absences("auth_basic_user_file /no-such-users;", false);
-        assert_eq!(reasons, ["/no-such-users does not exist"]);
     }
 
     #[test]
@@ -404,11 +247,11 @@ mod tests {
             let certificate = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
 
             std::fs::write(&file, certificate.pem()).unwrap();
-            absences(&format!("ssl_certificate {path};"), false)
+            absences(&format!("ssl_certificate {path};"))
         };
         let expired = format!("the certificate {path} expired on 2020-03-01");
         assert_eq!(absences_if_it_ends_in(2020), [expired]);
-        assert_eq!(absences(&format!("bind :443 ssl crt {path} alpn h2"), false).len(), 1);
+        assert_eq!(absences(&format!("bind :443 ssl crt {path} alpn h2")).len(), 1);
         assert!(absences_if_it_ends_in(2200).is_empty());
     }
 
@@ -429,19 +272,5 @@ mod tests {
         let found = checks(b"listen 80;\n");
         assert_eq!(checks(b"# \xe4\r\n\tlisten  80;\r\n"), found);
         assert_ne!(checks(b"listen 81;\n"), found);
-    }
-
-    #[test]
-    fn the_workers_of_nginx_need_the_roots_and_the_password_files() {
-        let lines = ["user www-data web;", "auth_basic_user_file /etc/users;"].map(String::from);
-        let roots = ["/srv/site".to_string()].into();
-        let content = Content { lines: lines.into(), roots, is_partial: false };
-
-        assert_eq!(worker(&content), Some(("www-data", Some("web"))));
-        let expected = [("-r", "/etc/users"), ("-x", "/srv/site"), ("-r", "/srv/site/index.html")];
-        assert_eq!(
-            worker_paths(&content),
-            expected.map(|(mode, path)| (mode, PathBuf::from(path)))
-        );
     }
 }

@@ -10,13 +10,11 @@ mod configuration;
 mod fstab;
 mod host;
 mod jobs;
-mod listeners;
 mod mysql;
 mod needs;
 mod results;
 mod routes;
 mod sandbox;
-mod sites;
 mod storage;
 mod strays;
 mod units;
@@ -88,12 +86,7 @@ pub fn check(cib: &Element, order: &Order, built_in: Vec<BuiltIn>) -> crate::Res
     let mut previous = order.checks.clone();
     previous.retain(|check| !order.is_urgent || matches!(check.outcome, Outcome::Present(_)));
 
-    let service_addresses =
-        listeners::service_addresses(primitives.iter().map(|(_, params)| params));
-    let mut findings = jobs.run(storage, previous, jobs::TIMEOUT);
-    findings.retain(|(_, finding)| !listeners::concerns(finding, &service_addresses));
-
-    for (rsc, finding) in findings {
+    for (rsc, finding) in jobs.run(storage, previous, jobs::TIMEOUT) {
         let finding = if may_differ(&cluster, rsc) { finding.without_digest() } else { finding };
         results.add(&cluster[rsc].xml_id, finding);
     }

@@ -187,15 +187,6 @@ impl Host<'_> {
             let part = self.configuration(path, |_| true);
             content.is_partial |= part.is_partial;
             content.lines.extend(part.lines);
-            content.roots.extend(part.roots);
-        }
-        self.document_roots(&content);
-        if !content.is_partial {
-            self.listeners(&configs[0].to_string_lossy(), &content.lines);
-        }
-        // Without root's privileges, nginx ignores the directive `user`.
-        if server.kind == Kind::Nginx && server.account.is_none() {
-            self.worker_access(&content);
         }
 
         // The check of the program has the reason.

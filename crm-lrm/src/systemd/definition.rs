@@ -35,8 +35,6 @@ pub struct UnitDefinition {
     pub unwatched_parts: Vec<String>,
     /// If it runs no process of its own: the daemons that only it starts, and that its stop leaves running.
     pub loose_parts: Vec<String>,
-    /// The executables of the services that it requires directly.
-    pub required_programs: Vec<String>,
     /// What it runs; none for a unit that is no service.
     pub service: Option<ServiceDefinition>,
 }
@@ -63,8 +61,6 @@ pub struct ServiceDefinition {
     pub arguments: Vec<String>,
     /// The executables of `ExecStartPre=` whose failure ends the start.
     pub preparations: Vec<String>,
-    /// The same for `ExecStartPost=`.
-    pub follow_ups: Vec<String>,
     /// `User=`.
     pub user: Option<String>,
     /// `Group=`.
@@ -79,8 +75,6 @@ pub struct ServiceDefinition {
     pub environment: Vec<String>,
     /// Each `EnvironmentFile=`, and whether it is optional.
     pub environment_files: Vec<(String, bool)>,
-    /// The files that systemd reads for `LoadCredential=` and `LoadCredentialEncrypted=`.
-    pub credentials: Vec<PathBuf>,
     /// The paths without which a condition, an assertion or a setting such as `ReadWritePaths=` prevents its start.
     pub expected_paths: Vec<PathBuf>,
     /// The paths whose existence prevents its start, by a negated condition or assertion.
@@ -138,7 +132,6 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<UnitDefinition> {
 
     let required = [required, bound].concat();
     let missing_requirements = missing_requirements(bus, &required).await?;
-    let required_programs = programs(bus, &required).await?;
 
     let files = files.into_iter().map(PathBuf::from).collect();
     Ok(UnitDefinition {
@@ -149,7 +142,6 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<UnitDefinition> {
         missing_requirements,
         unwatched_parts,
         loose_parts,
-        required_programs,
         service,
     })
 }
@@ -157,18 +149,6 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<UnitDefinition> {
 /// Whether a name is that of a service, and not of a template.
 fn is_service(unit: &str) -> bool {
     unit_type(unit) == "service" && !unit.contains("@.")
-}
-
-/// The executables that the services among `units` start.
-async fn programs(bus: &Bus, units: &[String]) -> Reply<Vec<String>> {
-    let mut programs = Vec::new();
-    for unit in units.iter().filter(|unit| is_service(unit)) {
-        let path = bus.status(unit).await?.path;
-        let mut commands: Vec<Exec> = bus.property(&path, "Service", "ExecStart").await?;
-        commands.retain(|(_, _, may_fail, ..)| !may_fail);
-        programs.extend(commands.into_iter().map(|(program, ..)| program));
-    }
-    Ok(programs)
 }
 
 /// The daemons among those `started` by a unit that keep running after its stop, although nothing else needs them.
@@ -254,8 +234,6 @@ fn service(properties: &mut Properties) -> Reply<Option<ServiceDefinition>> {
 
     let mut preparations: Vec<Exec> = properties.take("ExecStartPre")?;
     preparations.retain(|(_, _, may_fail, ..)| !may_fail);
-    let mut follow_ups: Vec<Exec> = properties.take("ExecStartPost")?;
-    follow_ups.retain(|(_, _, may_fail, ..)| !may_fail);
 
     let mut has_own_files = false;
     for name in ["RootDirectory", "RootImage"] {
@@ -287,7 +265,6 @@ fn service(properties: &mut Properties) -> Reply<Option<ServiceDefinition>> {
         program,
         arguments: arguments.into_iter().skip(1).collect(),
         preparations: preparations.into_iter().map(|(program, ..)| program).collect(),
-        follow_ups: follow_ups.into_iter().map(|(program, ..)| program).collect(),
         user: properties.text("User")?,
         group: properties.text("Group")?,
         supplementary_groups: properties.take("SupplementaryGroups")?,
@@ -295,20 +272,11 @@ fn service(properties: &mut Properties) -> Reply<Option<ServiceDefinition>> {
         working_directory: working_directory(properties, &created)?,
         environment: properties.take("Environment")?,
         environment_files: properties.take("EnvironmentFiles")?,
-        credentials: credentials(properties),
         expected_paths,
         forbidden_paths,
         has_own_files,
         outlives_daemon: !has_main_process && properties.take::<bool>("RemainAfterExit")?,
     }))
-}
-
-/// systemd has these settings since version 247 and 250. It searches several directories for a relative name.
-fn credentials(properties: &mut Properties) -> Vec<PathBuf> {
-    let settings = ["LoadCredential", "LoadCredentialEncrypted"]
-        .map(|name| properties.take::<Vec<(String, String)>>(name).unwrap_or_default());
-    let paths = settings.into_iter().flatten().map(|(_, path)| PathBuf::from(path));
-    paths.filter(|path| path.is_absolute()).collect()
 }
 
 /// The path that must exist for a condition to hold.

@@ -258,7 +258,6 @@ fn haproxy() {
         missing_requirements: Vec::new(),
         unwatched_parts: Vec::new(),
         loose_parts: Vec::new(),
-        required_programs: Vec::new(),
         service: Some(service),
     };
     let known = serde_json::json!({ "fingerprint": systemd::fingerprint("crm-test", &[]), "definition": definition });

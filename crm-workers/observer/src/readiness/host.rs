@@ -18,8 +18,6 @@ const PLACES: [&str; 7] =
     ["/usr/sbin", "/usr/libexec", "/usr/local/sbin", "/usr/bin", "/usr/local/bin", "/sbin", "/bin"];
 /// How much of a file is read.
 const MAX_FILE: u64 = 1 << 20;
-/// How much of a script's first line the kernel reads.
-const MAX_SHEBANG: u64 = 256;
 
 /// What one check has found. It names no resource yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,31 +170,12 @@ impl<'a> Host<'a> {
         found
     }
 
-    /// Checks the program in the `#!` line of a script.
-    pub fn interpreter(&mut self, program: &Path) {
-        let mut head = Vec::new();
-        match File::open(program).and_then(|file| file.take(MAX_SHEBANG).read_to_end(&mut head)) {
-            Ok(0) => {
-                let subject = format!("the interpreter of {}", program.display());
-                let reason = format!("the program {} is empty", program.display());
-                self.add(Need::Resource, &subject, self.failure(reason));
-            }
-            Ok(_) => {
-                if names_carriage_return(&head) {
-                    let name = program.display();
-                    let reason =
-                        format!("the #! line of {name} ends with a carriage return (CRLF)");
-                    let subject = format!("the interpreter of {name}");
-                    self.add(Need::Resource, &subject, self.failure(reason));
-                } else if let Some(interpreter) = shebang(&head) {
-                    self.program(&[interpreter]);
-                }
-            }
-            // A binary can be executed without the right to read it.
-            Err(error) => {
-                let subject = format!("the interpreter of {}", program.display());
-                self.skip(Need::Resource, &subject, &format!("the file cannot be read: {error}"));
-            }
+    /// A power loss or a full disk during an installation can leave a program empty.
+    pub fn program_size(&mut self, program: &Path) {
+        if program.metadata().is_ok_and(|file| file.len() == 0) {
+            let subject = format!("the size of {}", program.display());
+            let reason = format!("the program {} is empty", program.display());
+            self.add(Need::Resource, &subject, self.failure(reason));
         }
     }
 
@@ -314,38 +293,6 @@ fn significant_lines(text: &str) -> Vec<String> {
     lines.filter(|line| !line.is_empty() && !line.starts_with(['#', ';'])).collect()
 }
 
-/// The absolute path in the `#!` line at the beginning of a file.
-fn shebang(head: &[u8]) -> Option<&str> {
-    let line = head.strip_prefix(b"#!")?.split(|&byte| byte == b'\n').next()?;
-    let first_word = str::from_utf8(line).ok()?.split_whitespace().next()?;
-    first_word.starts_with('/').then_some(first_word)
-}
-
-/// The program that `env` searches for a script, as in `#!/usr/bin/env node`.
-pub fn searched_interpreter(script: &Path) -> Option<String> {
-    let mut head = Vec::new();
-    File::open(script).ok()?.take(MAX_SHEBANG).read_to_end(&mut head).ok()?;
-
-    let text = String::from_utf8_lossy(&head);
-    let mut words = text.strip_prefix("#!")?.lines().next()?.split_whitespace();
-    words.next().filter(|first| first.ends_with("/env"))?;
-
-    // Other options than `-S` may have an argument, and a path is not searched for.
-    let name = words.find(|word| *word != "-S" && !word.contains('='))?;
-    (!name.starts_with('-') && !name.contains('/')).then(|| name.into())
-}
-
-/// Whether the name of a script's interpreter ends with the carriage return of its `#!` line, which the kernel keeps.
-fn names_carriage_return(head: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(head);
-    let Some(line) = text.strip_prefix("#!").and_then(|rest| rest.split('\n').next()) else {
-        return false;
-    };
-
-    let mut words = line.split([' ', '\t']).filter(|word| !word.is_empty());
-    words.find(|word| !word.ends_with("/env")).is_some_and(|name| name.ends_with('\r'))
-}
-
 /// The beginning of a text file in any encoding.
 pub fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
@@ -356,14 +303,6 @@ pub fn read(path: &Path) -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_carriage_return_counts_only_in_the_name_of_the_interpreter() {
-        assert!(names_carriage_return(b"#!/bin/sh\r\nexit\r\n"));
-        assert!(names_carriage_return(b"#! /usr/bin/env python3\r\n"));
-        assert!(!names_carriage_return(b"#!/usr/bin/perl -w\r\n"));
-        assert!(!names_carriage_return(b"#!/bin/sh\nexit\r\n"));
-    }
 
     #[test]
     fn an_optional_file_that_is_missing_equals_an_empty_one() {

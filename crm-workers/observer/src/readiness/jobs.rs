@@ -62,7 +62,7 @@ impl Job {
         let owned = name.to_string();
         Job::new(Need::Program, name, move |host| {
             if let Some(program) = host.program(&[&owned]) {
-                host.interpreter(&program);
+                host.program_size(&program);
             }
         })
     }

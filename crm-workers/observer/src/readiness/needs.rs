@@ -166,8 +166,6 @@ impl<'a> Survey<'a> {
             Load::Usable => {
                 let mut jobs = only(installed(&name, true));
                 jobs.extend(units::missing_requirements(unit).map(Job::found));
-                // Such a unit may have a root directory of its own, so a lack counts only in comparison.
-                jobs.extend(unit.required_programs.iter().map(|program| Job::program(program)));
                 jobs.extend(self.blind_spot(unit));
                 if let Some(service) = &unit.service {
                     jobs.extend(units::service_jobs(

@@ -77,28 +77,22 @@ class Units(LabTest):
         active.wait_for("crm cluster health")
         passive.run("systemctl disable shipper")
 
-    def test_a_standby_that_cannot_load_the_program_is_not_ready(self) -> None:
+    def test_a_standby_without_the_program_or_a_writable_directory_is_not_ready(self) -> None:
         for host in self.hosts:
             host.run("mkdir -p /opt/own /var/lib/own; cp /bin/sleep /opt/own; chown -R nobody /opt/own")
-            host.write("/opt/own/script", "#!/usr/bin/env own-sh\nexec sleep infinity\n", "755")
-            host.run("ln -sf /bin/sh /usr/local/bin/own-sh")
+            host.write("/etc/systemd/system/own.service", "[Service]\nUser=nobody\nStateDirectory=own\nExecStart=/opt/own/sleep infinity\n")
+            host.run("systemctl daemon-reload")
+        self.manage("own")
+        active, passive = sorted(self.hosts, key=lambda host: not host.is_active("own"))
 
-        for unit, program, damage, repair, reason in (
-            ("binary", "sleep infinity", "truncate -s 100 /opt/own/sleep", "cat /bin/sleep > /opt/own/sleep", "cannot be loaded"),
-            ("script", "script", "rm /usr/local/bin/own-sh", "ln -s /bin/sh /usr/local/bin/own-sh", "own-sh is missing"),
-            ("state", "script", "mount -t tmpfs -o ro own /var/lib/own", "umount /var/lib/own", "is read-only"),
+        for damage, repair, reason in (
+            ("rm /opt/own/sleep", "cp /bin/sleep /opt/own", "/opt/own/sleep is missing"),
+            ("mount -t tmpfs -o ro own /var/lib/own", "umount /var/lib/own", "is read-only"),
         ):
-            for host in self.hosts:
-                host.write(f"/etc/systemd/system/{unit}.service", f"[Service]\nUser=nobody\nStateDirectory=own\nExecStart=/opt/own/{program}\n")
-                host.run("systemctl daemon-reload")
-            self.manage(unit)
-            active, passive = self.hosts if self.hosts[0].is_active(unit) else reversed(self.hosts)
-
             passive.run(damage)
             active.wait_for(f"crm cluster health 2>&1 | grep '{reason}'")
             passive.run(repair)
             active.wait_for("crm cluster health")
-            active.run("crm -w resource stop app; crm configure delete app")
 
     def test_the_timeouts_of_a_unit_are_compared_and_the_advice_fixes_them(self) -> None:
         first, second = self.hosts

@@ -4,10 +4,8 @@
 //! has changed, or when a user waits for the result.
 
 mod context;
-mod libraries;
 mod service;
 mod surroundings;
-mod wrappers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -204,7 +202,6 @@ mod tests {
             missing_requirements: Vec::new(),
             unwatched_parts: Vec::new(),
             loose_parts: Vec::new(),
-            required_programs: Vec::new(),
             service: None,
         }
     }

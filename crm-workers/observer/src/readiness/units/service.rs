@@ -1,18 +1,16 @@
 //! What a service unit needs, according to systemd.
+//!
+//! Only the unit's settings count. What its program loads, starts or reads is left to `readiness-command` and to a real move.
 
-use std::collections::BTreeSet;
-use std::ffi::CString;
 use std::fs::File;
 use std::io::Read as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crm_api::observation::{Need, Outcome};
 use crm_lrm::systemd::ServiceDefinition;
-use nix::unistd::{Group, User, getgrouplist};
 
 use super::context::{Variables, account, environment};
-use super::{libraries, surroundings, wrappers};
+use super::surroundings;
 use crate::readiness::binding::Binding;
 use crate::readiness::command;
 use crate::readiness::host::{self, Host};
@@ -21,14 +19,6 @@ use crate::readiness::mysql::Database;
 use crate::readiness::storage::paths_in;
 use crate::readiness::web_server::{Kind, WebServer};
 
-/// The programs whose first argument that is no option must exist, without their version numbers.
-const INTERPRETERS: [&str; 9] =
-    ["sh", "bash", "dash", "python", "perl", "ruby", "php", "node", "java"];
-const SCRIPT_EXTENSIONS: [&str; 8] = ["sh", "py", "pl", "rb", "php", "js", "mjs", "jar"];
-const CONFIG_EXTENSIONS: [&str; 9] =
-    ["conf", "cfg", "cnf", "ini", "json", "properties", "toml", "yaml", "yml"];
-/// The usual programs of `ExecStartPre=` that write no file.
-const PLAIN_PREPARATIONS: [&str; 5] = ["mkdir", "chown", "chmod", "sleep", "test"];
 /// The specifiers that systemd replaces with the host's name, machine ID, boot ID or kernel release.
 const HOST_SPECIFIERS: [&str; 6] = ["%H", "%l", "%q", "%m", "%b", "%v"];
 
@@ -64,8 +54,6 @@ pub fn jobs(
     jobs.push(surroundings::output_directories(unit, files, service));
     jobs.push(surroundings::own_directories(unit, files));
     jobs.push(surroundings::runtime_space());
-    // `SetCredential=` may provide a default, so a lack counts only if another node has the file.
-    jobs.extend(service.credentials.iter().map(|path| Job::path(path)));
 
     if service.has_own_files {
         let reason = "it has a root directory or mounts of its own";
@@ -76,8 +64,6 @@ pub fn jobs(
     jobs.extend(service.preparations.iter().map(|program| Job::program(program).required()));
 
     jobs.push(Job::program(&service.program).required());
-    // The service itself may create these.
-    jobs.extend(service.follow_ups.iter().map(|program| Job::program(program)));
 
     if let Some(database) = database(id, service, moves) {
         jobs.push(Job::owner(id, "mysql", vec!["/var/lib/mysql".into()]));
@@ -89,18 +75,10 @@ pub fn jobs(
             test(host, &subject, kind, &service)
         }));
     } else {
-        jobs.extend(script(service).map(|path| Job::path(path).required()));
-        jobs.extend(wrapped_programs(unit, service));
-        jobs.push(libraries::job(unit, service));
-        jobs.push(surroundings::searched_interpreter(unit, service));
-        // The interpreter may also search other directories.
-        jobs.extend(relative_script(service).map(|path| Job::path(&path)));
-        jobs.extend(expected_config_files(service).map(Job::path));
         jobs.extend(user.filter(|name| *name != "root").map(|name| access(unit, name, service)));
         // The instances of a clone usually have settings of their own.
         if moves {
             jobs.push(comparisons(unit, files, service));
-            jobs.extend(user.filter(|name| *name != "root").map(|name| memberships(name)));
         }
     }
     jobs
@@ -129,53 +107,9 @@ pub fn owner(unit: &str, service: &ServiceDefinition, follows_volume: bool) -> O
     }))
 }
 
-/// A shell's command may create or skip any of its programs, so a lack counts only if another node has the program.
-fn wrapped_programs(unit: &str, service: &ServiceDefinition) -> Vec<Job> {
-    let mut jobs = Vec::new();
-    if !may_write_files(service) {
-        let programs = wrappers::wrapped_programs(service);
-        jobs.extend(programs.iter().map(|path| Job::program(&path.to_string_lossy())));
-    }
-
-    if wrappers::shell_command(service).is_some() {
-        let subject = format!("what else the shell of {unit} needs");
-        jobs.push(Job::skipped(Need::Resource, &subject, "only a start would show that"));
-    }
-    jobs
-}
-
-/// The configuration files that must exist before the start. `ExecStartPre=` may write them.
-fn expected_config_files(service: &ServiceDefinition) -> impl Iterator<Item = &Path> {
-    config_files(service).filter(|_| !may_write_files(service))
-}
-
-/// Whether an `ExecStartPre=` may give a file its content.
-fn may_write_files(service: &ServiceDefinition) -> bool {
-    let mut programs = service.preparations.iter().map(Path::new);
-    programs.any(|program| !PLAIN_PREPARATIONS.iter().any(|name| program.ends_with(name)))
-}
-
-/// The arguments that name a configuration file. Other paths may be those of files that only a running service has.
-fn config_files(service: &ServiceDefinition) -> impl Iterator<Item = &Path> {
-    let words = service.arguments.iter();
-    let values = words.map(|word| word.split_once('=').map_or(word.as_str(), |(_, value)| value));
-    let paths = values.filter(|value| !value.contains([' ', '$', ':', '*', ','])).map(Path::new);
-
-    paths.filter(|path| {
-        let is_installed =
-            ["/opt", "/usr", "/srv", "/home"].iter().any(|top| path.starts_with(top));
-        path.starts_with("/etc") || has_config_extension(path) && is_installed
-    })
-}
-
-fn has_config_extension(path: &Path) -> bool {
-    path.extension().is_some_and(|own| CONFIG_EXTENSIONS.iter().any(|usual| own == *usual))
-}
-
-/// The digests by which the nodes compare an application's unit, and the files that it names.
+/// The digests by which the nodes compare an application's unit, its environment files and its start script.
 fn comparisons(unit: &str, files: &[PathBuf], service: &ServiceDefinition) -> Job {
     let subject = format!("the command and environment of {unit}");
-    let files_subject = format!("the script and the configuration files of {unit}");
     let files = files.to_vec();
     let service = service.clone();
 
@@ -190,70 +124,33 @@ fn comparisons(unit: &str, files: &[PathBuf], service: &ServiceDefinition) -> Jo
         }
 
         for (name, is_optional) in &service.environment_files {
-            if *is_optional && !may_write_files(&service) {
+            // `ExecStartPre=` may write the file.
+            if *is_optional && service.preparations.is_empty() {
                 host.optional_content(Path::new(name));
             } else {
                 host.content(Path::new(name));
             }
         }
-        if may_write_files(&service) && has_own_preparation(host, &files) {
-            return host.skip(Need::Resource, &files_subject, "its ExecStartPre= may write them");
-        }
-        for path in own_scripts(host, &service) {
-            host.content(&path);
-        }
-        for path in config_files(&service) {
-            if host.storage.obstacle(path).is_none() && !may_be_key(path) {
-                host.content(path);
-            }
+
+        let program = Path::new(&service.program);
+        if is_own_script(host, program) {
+            host.content(program);
         }
     })
 }
 
-/// Lets the nodes compare the groups of a user, which may open files to it that its unit does not name.
-fn memberships(user: &str) -> Job {
-    let subject = format!("the list of the groups of the user {user}");
-    let user = user.to_string();
+/// Whether a program is a script that should be equal on all nodes. Those of packages differ during any rolling update,
+/// and a binary may have been built on each node.
+fn is_own_script(host: &Host<'_>, program: &Path) -> bool {
+    let is_own = host.storage.obstacle(program).is_none()
+        && program.is_file()
+        && host.storage.follow(program).is_some_and(|end| !is_packaged(&end));
+    if !is_own {
+        return false;
+    }
 
-    Job::new(Need::Resource, &subject.clone(), move |host| {
-        // A user that is missing has a check of its own.
-        if let Some(names) = group_names(&user) {
-            host.add(Need::Resource, &subject, Outcome::Present(Vec::from_iter(names).join(", ")));
-        }
-    })
-}
-
-fn group_names(user: &str) -> Option<BTreeSet<String>> {
-    let account = User::from_name(user).ok()??;
-    let ids = getgrouplist(&CString::new(user).ok()?, account.gid).ok()?;
-    let groups = ids.into_iter().filter_map(|id| Group::from_gid(id).ok().flatten());
-    Some(groups.map(|group| group.name).collect())
-}
-
-/// The scripts that a unit starts, except those of packages, which differ during any rolling update. A binary may have
-/// been built on each node.
-fn own_scripts(host: &Host<'_>, service: &ServiceDefinition) -> Vec<PathBuf> {
-    let program = Some(PathBuf::from(&service.program));
-    let is_script = |path: &PathBuf| {
-        let mut magic = [0; 2];
-        File::open(path).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"#!"
-    };
-    let is_own = |path: &PathBuf| {
-        host.storage.obstacle(path).is_none()
-            && path.is_file()
-            && host.storage.follow(path).is_some_and(|end| !is_packaged(&end))
-    };
-
-    let argument = script(service).map(PathBuf::from).or_else(|| relative_script(service));
-    program.filter(is_own).filter(is_script).into_iter().chain(argument.filter(is_own)).collect()
-}
-
-/// Whether the administrator has given a unit an `ExecStartPre=`. Those of packages test the configuration or create
-/// directories.
-fn has_own_preparation(host: &Host<'_>, files: &[PathBuf]) -> bool {
-    let own_files = files.iter().filter(|file| !is_packaged(file));
-    let mut lines = own_files.filter_map(|file| host.lines(file)).flatten();
-    lines.any(|line| line.starts_with("ExecStartPre"))
+    let mut magic = [0; 2];
+    File::open(program).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"#!"
 }
 
 /// Whether a path is in a directory of the distribution's packages.
@@ -262,18 +159,11 @@ fn is_packaged(path: &Path) -> bool {
         && !path.starts_with("/usr/local")
 }
 
-/// Whether a file is private and not named like a configuration. Packages generate such keys on each host.
-fn may_be_key(path: &Path) -> bool {
-    !has_config_extension(path) && path.metadata().is_ok_and(|file| file.mode() & 0o004 == 0)
-}
-
-/// Has the unit's user try its program, its script, its configuration and its working directory. The unit may grant
-/// further groups or capabilities, so a refusal counts only if another node has none.
+/// Checks that the unit's user may run its program and enter its working directory. The unit may grant further groups
+/// or capabilities, so a refusal counts only if another node has none.
 fn access(unit: &str, user: &str, service: &ServiceDefinition) -> Job {
-    let mut wanted = vec![("-x", PathBuf::from(&service.program))];
-    wanted.extend(service.working_directory.iter().map(|path| ("-x", path.clone())));
-    let read = script(service).into_iter().chain(expected_config_files(service));
-    wanted.extend(read.map(|path| ("-r", path.to_path_buf())));
+    let mut paths = vec![PathBuf::from(&service.program)];
+    paths.extend(service.working_directory.clone());
 
     let subject = format!("the access of {user} to the files of {unit}");
     let user = user.to_string();
@@ -282,12 +172,12 @@ fn access(unit: &str, user: &str, service: &ServiceDefinition) -> Job {
     Job::new(Need::Resource, &subject.clone(), move |host| {
         // A user or a file that is missing or out of reach has a check of its own.
         let Some((uid, gid)) = account(&user, group.as_deref()) else { return };
-        wanted.retain(|(_, path)| host.storage.obstacle(path).is_none() && path.exists());
+        paths.retain(|path| host.storage.obstacle(path).is_none() && path.exists());
 
         let deadline = host.deadline;
-        let permits = |mode: &str, path: &Path| command::permits(&uid, &gid, mode, path, deadline);
+        let permits = |path: &Path| command::permits(&uid, &gid, "-x", path, deadline);
 
-        match first_refusal(&wanted, permits) {
+        match first_refusal(&paths, permits) {
             Ok(None) => host.expect(Need::Resource, &subject, true, String::new()),
             Ok(Some(act)) => {
                 let reason = format!("the user {user} may not {act}");
@@ -298,13 +188,13 @@ fn access(unit: &str, user: &str, service: &ServiceDefinition) -> Job {
     })
 }
 
-/// What a user may not do, in words. Each path is `wanted` with an option of `test`.
+/// What a user may not do, in words. `permits` tells whether that user may execute or enter a path.
 fn first_refusal(
-    wanted: &[(&str, PathBuf)],
-    permits: impl Fn(&str, &Path) -> Result<bool, String>,
+    paths: &[PathBuf],
+    permits: impl Fn(&Path) -> Result<bool, String>,
 ) -> Result<Option<String>, String> {
-    for (mode, path) in wanted {
-        if permits(mode, path)? {
+    for path in paths {
+        if permits(path)? {
             continue;
         }
 
@@ -312,13 +202,12 @@ fn first_refusal(
         let target = path.canonicalize().unwrap_or_else(|_| path.clone());
         let inside_out = Vec::from_iter(target.ancestors().chain(path.ancestors().skip(1)));
         for directory in inside_out.into_iter().rev().filter(|part| part.is_dir()) {
-            if !permits("-x", directory)? {
+            if !permits(directory)? {
                 return Ok(Some(format!("enter the directory {}", directory.display())));
             }
         }
 
-        let verb = if *mode == "-r" { "read" } else { "execute" };
-        return Ok(Some(format!("{verb} {}", path.display())));
+        return Ok(Some(format!("execute {}", path.display())));
     }
     Ok(None)
 }
@@ -344,33 +233,6 @@ fn database(id: &str, service: &ServiceDefinition, moves: bool) -> Option<Databa
         binding: Binding::default(),
         is_unprivileged: service.preparations.is_empty(),
     })
-}
-
-/// The file that an interpreter is to run.
-fn script(service: &ServiceDefinition) -> Option<&Path> {
-    script_argument(service).map(Path::new).filter(|path| path.is_absolute())
-}
-
-/// The same for a name in the working directory. Without a script's extension, it may name a module or a class.
-fn relative_script(service: &ServiceDefinition) -> Option<PathBuf> {
-    let name = Path::new(script_argument(service)?);
-    let extension = name.extension()?.to_str()?;
-    let directory = service.working_directory.as_ref()?;
-
-    (name.is_relative() && SCRIPT_EXTENSIONS.contains(&extension)).then(|| directory.join(name))
-}
-
-/// An interpreter's first argument that is no option, if that can be a path.
-fn script_argument(service: &ServiceDefinition) -> Option<&str> {
-    let name = service
-        .program
-        .rsplit('/')
-        .next()?
-        .trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
-    let first = service.arguments.iter().find(|word| !word.starts_with('-'))?;
-
-    let is_one_path = !first.contains([' ', '$', ':', '*', ';']);
-    (INTERPRETERS.contains(&name) && is_one_path).then_some(first.as_str())
 }
 
 /// Has a web server test the command line and the environment of its unit.
@@ -452,22 +314,6 @@ mod tests {
         checks(&[], service).filter(is_missing).map(|check| check.subject).collect()
     }
 
-    #[test]
-    fn the_interpreter_of_a_script_is_needed() {
-        let directory = tempfile::tempdir().unwrap();
-        let script = directory.path().join("serve");
-        let program = script.to_str().unwrap().to_string();
-        let service = ServiceDefinition { program, ..ServiceDefinition::default() };
-
-        let missing_with = |text: &str| {
-            std::fs::write(&script, text).unwrap();
-            std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).unwrap();
-            missing(&service)
-        };
-        assert_eq!(missing_with("#! /no-such-venv/python -u\n"), ["/no-such-venv/python"]);
-        assert!(missing_with("#!/bin/sh -e\n/no-such-venv/python\n").is_empty());
-    }
-
     /// The reasons for what this machine lacks, and what would count if another node had it.
     fn lacks(files: &[PathBuf], service: &ServiceDefinition) -> Vec<String> {
         let reasons = checks(files, service).filter_map(|check| match check.outcome {
@@ -478,62 +324,21 @@ mod tests {
     }
 
     #[test]
-    fn a_start_also_needs_its_conditions_its_log_directory_and_its_further_programs() {
+    fn a_start_also_needs_its_conditions_and_its_log_directory() {
         let directory = tempfile::tempdir().unwrap();
         let unit_file = directory.path().join("api.service");
         std::fs::write(&unit_file, "StandardOutput=append:/no-such-logs/out.log\n").unwrap();
         let service = ServiceDefinition {
             program: "/bin/sh".into(),
-            arguments: vec!["-c".into(), "exec /no-such-app/serve".into()],
-            follow_ups: vec!["/no-such-app/announce".into()],
             forbidden_paths: vec![unit_file.clone()],
             ..ServiceDefinition::default()
         };
 
         let found = lacks(&[unit_file], &service).join("\n");
 
-        for wanted in [
-            "/no-such-logs does",
-            "/no-such-app/serve is",
-            "/no-such-app/announce is",
-            "api.service exists",
-        ] {
+        for wanted in ["/no-such-logs does", "api.service exists"] {
             assert!(found.contains(wanted), "no '{wanted}' in {found}");
         }
-    }
-
-    #[test]
-    fn a_relative_script_is_in_the_working_directory() {
-        let script_of = |arguments: &str| {
-            relative_script(&ServiceDefinition {
-                program: "/usr/bin/python3".into(),
-                arguments: arguments.split(' ').map(String::from).collect(),
-                working_directory: Some("/opt/api".into()),
-                ..ServiceDefinition::default()
-            })
-        };
-
-        assert_eq!(script_of("-u app.py"), Some("/opt/api/app.py".into()));
-        assert_eq!(script_of("-m http.server"), None);
-        assert_eq!(script_of("/srv/app.py"), None);
-    }
-
-    #[test]
-    fn only_an_argument_that_looks_like_a_configuration_is_expected() {
-        let arguments = "-c /etc/shop/main --extra=/opt/shop/site.yml --state /var/lib/shop/state.json /opt/shop/out.log";
-        let mut service = ServiceDefinition {
-            arguments: arguments.split(' ').map(String::from).collect(),
-            ..ServiceDefinition::default()
-        };
-        let expected = ["/etc/shop/main", "/opt/shop/site.yml"].map(Path::new);
-        assert_eq!(Vec::from_iter(expected_config_files(&service)), expected);
-
-        service.preparations.push("/bin/mkdir".into());
-        assert_eq!(expected_config_files(&service).count(), 2);
-
-        service.preparations.push("/opt/shop/render".into());
-        assert_eq!(expected_config_files(&service).count(), 0);
-        assert_eq!(config_files(&service).count(), 2, "they may still be compared");
     }
 
     #[test]
@@ -593,10 +398,10 @@ mod tests {
     }
 
     #[test]
-    fn the_script_the_directory_and_the_environment_file_of_a_unit_are_needed() {
+    fn the_program_the_directory_and_the_environment_file_of_a_unit_are_needed() {
         let service = ServiceDefinition {
-            program: "/bin/sh".into(),
-            arguments: vec!["/no-such-api/run.sh".into(), "/no-such-api/output".into()],
+            program: "/no-such-api/run.sh".into(),
+            arguments: vec!["/no-such-api/output".into()],
             working_directory: Some("/no-such-api".into()),
             environment_files: vec![
                 ("/no-such-api/env".into(), false),
@@ -640,8 +445,8 @@ mod tests {
         std::fs::write(&program, "").unwrap();
 
         let refusal = |forbidden: &Path| {
-            let permits = |_: &str, path: &Path| Ok(!path.starts_with(forbidden));
-            first_refusal(&[("-x", program.clone())], permits).unwrap().unwrap()
+            let permits = |path: &Path| Ok(!path.starts_with(forbidden));
+            first_refusal(std::slice::from_ref(&program), permits).unwrap().unwrap()
         };
 
         assert_eq!(refusal(&closed), format!("enter the directory {}", closed.display()));
@@ -673,21 +478,6 @@ mod tests {
         assert!(!is_compared("Environment=HOSTNAME=%H"));
     }
 
-    #[test]
-    fn a_private_file_may_be_a_key_unless_it_is_named_like_a_configuration() {
-        let directory = tempfile::tempdir().unwrap();
-        let judge = |name: &str, mode| {
-            let path = directory.path().join(name);
-            std::fs::write(&path, "").unwrap();
-            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
-            may_be_key(&path)
-        };
-
-        assert!(judge("secret", 0o640));
-        assert!(!judge("app.conf", 0o640));
-        assert!(!judge("Caddyfile", 0o644));
-    }
-
     /// The results of some jobs, by their subjects.
     fn outcomes(jobs: Vec<Job>) -> BTreeMap<String, Outcome> {
         let mut all = Jobs::default();
@@ -699,31 +489,6 @@ mod tests {
             Finding::CouldNotTell(_) => None,
         });
         results.collect()
-    }
-
-    #[test]
-    fn the_file_of_a_credential_is_expected() {
-        let credentials = vec!["/no-such-api/password".into()];
-        let service = ServiceDefinition { credentials, ..ServiceDefinition::default() };
-
-        let found = outcomes(jobs("api", "api.service", &[], &service, true));
-        assert!(matches!(found["/no-such-api/password"], Outcome::Absent(_)));
-    }
-
-    #[test]
-    fn only_a_preparation_in_a_local_file_may_write_the_configuration() {
-        let storage = Storage::default();
-        let host = Host::new(&storage, &[]);
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let may_write = |text: &str| {
-            std::fs::write(&file, text).unwrap();
-            has_own_preparation(&host, &[file.path().into()])
-        };
-
-        assert!(may_write("ExecStartPre=/opt/shop/render"));
-        assert!(!may_write("Restart=no"));
-        assert!(is_packaged(Path::new("/lib/systemd/system/lighttpd.service")));
-        assert!(!is_packaged(Path::new("/usr/local/lib/systemd/system/shop.service")));
     }
 
     #[test]
@@ -741,9 +506,15 @@ mod tests {
     }
 
     #[test]
-    fn the_groups_of_a_user_are_compared_by_name() {
-        let found = outcomes(vec![memberships("root"), memberships("no-such-user")]);
-        let lists = Vec::from_iter(found.into_values());
-        assert!(matches!(&lists[..], [Outcome::Present(names)] if names.contains("root")));
+    fn an_empty_program_cannot_start() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
+        let program = file.path().to_str().unwrap();
+        let failure = Outcome::Failed(format!("the program {program} is empty"));
+        let fails = || outcomes(vec![Job::program(program)]).values().any(|own| *own == failure);
+        assert!(fails());
+
+        std::fs::write(&file, "#!/bin/sh\n").unwrap();
+        assert!(!fails());
     }
 }

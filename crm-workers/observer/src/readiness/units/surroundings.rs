@@ -3,12 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use crm_api::observation::Need;
-use crm_client::notifications::is_executable;
 use crm_lrm::systemd::ServiceDefinition;
 use nix::sys::statvfs::{FsFlags, statvfs};
 
-use super::context::environment;
-use crate::readiness::host::{self, Host};
+use crate::readiness::host::Host;
 use crate::readiness::jobs::Job;
 
 /// A path that prevents the start. That counts only if another node does not have it.
@@ -90,35 +88,4 @@ fn writable_directory(host: &mut Host<'_>, path: &Path) {
         let is_writable = !usage.flags().contains(FsFlags::ST_RDONLY);
         host.expect(Need::Resource, &subject, is_writable, format!("{subject} is read-only"));
     }
-}
-
-/// Looks for the program behind `#!/usr/bin/env` as the unit would. It may be installed in a way that only a start
-/// shows, so a lack counts only if another node has it.
-pub fn searched_interpreter(unit: &str, service: &ServiceDefinition) -> Job {
-    let service = service.clone();
-
-    Job::new(Need::Resource, &format!("the interpreter of {unit}"), move |host| {
-        let program = Path::new(&service.program);
-        if host.storage.obstacle(program).is_some() {
-            return;
-        }
-        let Some(name) = host::searched_interpreter(program) else { return };
-
-        let candidates = match environment(host, &service).get("PATH") {
-            Some(path) => Vec::from_iter(path.split(':').map(|place| format!("{place}/{name}"))),
-            None => Vec::new(),
-        };
-        if candidates.is_empty() {
-            host.program(&[&name]);
-        } else if candidates.iter().all(|path| host.storage.obstacle(Path::new(path)).is_none()) {
-            let is_found = candidates.iter().any(|path| is_executable(Path::new(path)));
-            let reason = format!("the program {name} is not in the unit's PATH");
-            host.expect(
-                Need::Resource,
-                &format!("{name} for {}", program.display()),
-                is_found,
-                reason,
-            );
-        }
-    })
 }

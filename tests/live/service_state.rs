@@ -130,6 +130,9 @@ fn tested_failover(s: &Stage) -> Result<(), Failed> {
         "n2",
         "crm why app | head -n 1 | grep '^app is up, protected: n2 would take it over'",
     )?;
+    for command in ["status", "why app"] {
+        until(s, "n2", &format!("crm {command} | grep -x '  failover last tested [0-9hms]* ago'"))?;
+    }
 
     s.sh("n1", "crm resource refresh app")?;
     s.sh("n2", "crm cluster stop")?;

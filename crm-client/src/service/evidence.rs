@@ -20,6 +20,9 @@ use super::runs::{Runs, definition, runs_on};
 pub struct Evidence {
     /// Whether it has run, as it is defined now, on every node that would take it over. None unless it is protected.
     pub failover_tested: Option<bool>,
+    /// When it last ran on the node that would take it over, in seconds of the epoch; of several nodes, the earliest
+    /// time. None unless the failover is tested, and none if no node would have to start or promote it.
+    pub failover_tested_at: Option<i64>,
     /// The nodes on which it runs, and which no fence device has ever reset. Empty unless it is protected.
     pub untested_fencing: Vec<String>,
     /// The command that tests an untested failover, or else untested fencing. It interrupts the service.

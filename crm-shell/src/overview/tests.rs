@@ -54,6 +54,24 @@ fn of(text: &str) -> Overview {
 }
 
 #[test]
+fn protected_services_show_the_age_of_their_failover_tests() {
+    let status = |times: [Option<i64>; 2]| {
+        let mut overview = of(CIB);
+        overview.services.retain(|service| ["web", "db"].contains(&service.name.as_str()));
+        for (service, time) in overview.services.iter_mut().zip(times) {
+            service.serving = crm_client::service::Serving::Up;
+            service.protected = Some(true);
+            service.evidence.failover_tested_at = time;
+        }
+        text(&overview, Look { fancy: false, width: None })
+    };
+
+    assert!(status([Some(1000), None]).contains("\n  failover last tested 1m00s ago\n"));
+    assert!(status([Some(1000), Some(460)]).contains(" tested 1m00s to 10m00s ago\n"));
+    assert!(!status([None, None]).contains("last tested"));
+}
+
+#[test]
 fn trouble_stands_first_and_unclean_has_its_reason() {
     let overview = of(CIB);
     let plain = text(&overview, Look { fancy: false, width: None });

@@ -135,19 +135,30 @@ fn troubles(overview: &Overview, look: Look, out: &mut String) {
     }
 }
 
-/// For how long services have had their state: one time, a range if theirs differ, or nothing if none is known.
-fn duration(services: &[&Service], now: i64) -> String {
-    /// The parts of one failure are seconds apart.
+/// How long ago some times are: one age, or a range if they differ.
+fn ages(times: &[i64], now: i64) -> Option<String> {
+    /// The parts of one failure or move are seconds apart.
     const SAME_EVENT_S: i64 = 10;
 
-    let times = || services.iter().filter_map(|service| service.since);
-    match times().max().zip(times().min()) {
-        None => String::new(),
-        Some((latest, earliest)) if latest - earliest <= SAME_EVENT_S => {
-            format!(" for {}", ago(latest, now))
-        }
-        Some((latest, earliest)) => format!(" for {} to {}", ago(latest, now), ago(earliest, now)),
+    let latest = *times.iter().max()?;
+    let earliest = *times.iter().min()?;
+    if latest - earliest <= SAME_EVENT_S {
+        return Some(ago(latest, now));
     }
+    Some(format!("{} to {}", ago(latest, now), ago(earliest, now)))
+}
+
+/// For how long services have had their state, or nothing if that is not known.
+fn duration(services: &[&Service], now: i64) -> String {
+    let times = Vec::from_iter(services.iter().filter_map(|service| service.since));
+    ages(&times, now).map_or(String::new(), |age| format!(" for {age}"))
+}
+
+/// How long ago the failovers of services were tested. Those with a test outstanding show its command instead.
+fn test_age(services: &[&Service], now: i64) -> Option<String> {
+    let all = services.iter().map(|service| &service.evidence);
+    let tested = all.filter(|evidence| evidence.test_command.is_none());
+    ages(&Vec::from_iter(tested.filter_map(|evidence| evidence.failover_tested_at)), now)
 }
 
 /// One line for each state, the worst first.
@@ -175,6 +186,10 @@ fn services(overview: &Overview, out: &mut String) {
             "Services {state}{time}: {}\n",
             node_list(all.iter().map(|it| it.name.as_str()), " ")
         ));
+
+        if let Some(age) = test_age(&all, overview.time) {
+            out.push_str(&format!("  failover last tested {age} ago\n"));
+        }
 
         let commands = all.iter().filter_map(|service| service.evidence.test_command.as_ref());
         // Services on the same node share the test of its fencing.

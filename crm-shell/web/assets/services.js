@@ -37,7 +37,10 @@ function explanation(service) {
   const { reason, risk, evidence } = service;
   switch (stateOf(service)) {
     case "up, protected":
-      return evidence.takeover_nodes.length > 0 && `${evidence.takeover_nodes.join(", ")} can take over`;
+      return [
+        evidence.takeover_nodes.length > 0 && `${evidence.takeover_nodes.join(", ")} can take over`,
+        evidence.failover_tested_at !== null && ["; last tested ", time(evidence.failover_tested_at)],
+      ];
     case "up, failover untested":
     case "up, fencing untested":
       return evidence.test_command && ["Test it with ", h("code", {}, evidence.test_command)];

@@ -8,7 +8,7 @@ use crate::service::{NodeRun, Service};
 
 /// The state of a service that runs, then its runs and its checks on the other nodes.
 pub(super) fn text(service: &Service, now: i64) -> String {
-    let mut lines = answer(service);
+    let mut lines = answer(service, now);
     let evidence = &service.evidence;
 
     let mut nodes: Vec<&String> = evidence.takeover_nodes.iter().collect();
@@ -30,7 +30,7 @@ pub(super) fn text(service: &Service, now: i64) -> String {
     lines.join("\n")
 }
 
-fn answer(service: &Service) -> Vec<String> {
+fn answer(service: &Service, now: i64) -> Vec<String> {
     let evidence = &service.evidence;
     let state = format!("{} is {}", service.name, service.summary());
     let takeovers = node_list(evidence.takeover_nodes.iter().map(String::as_str), ", ");
@@ -55,7 +55,12 @@ fn answer(service: &Service) -> Vec<String> {
     } else if takeovers.is_empty() {
         vec![format!("{state}: it would keep running after the loss of any one node")]
     } else {
-        vec![format!("{state}: {takeovers} would take it over, and it has run there")]
+        let mut lines =
+            vec![format!("{state}: {takeovers} would take it over, and it has run there")];
+        if let Some(time) = evidence.failover_tested_at {
+            lines.push(format!("  failover last tested {} ago", ago(time, now)));
+        }
+        lines
     }
 }
 

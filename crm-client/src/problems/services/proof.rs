@@ -73,7 +73,7 @@ fn needed_parts(cluster: &Cluster, top: RscIx, service: &Service) -> Vec<Vec<Rsc
     parts
 }
 
-/// Decides whether the failover of a protected service has been tested: it must have run on every takeover node.
+/// Decides whether the failover of a protected service has been tested, and when: it must have run on every takeover node.
 pub(super) fn judge_failover_test(service: &mut Service, plan: &Plan) {
     // A move has to override such a rule, and its constraint would then keep the rule from reacting to a failed check.
     let follows_attribute = plan.constraints.locations.iter().any(|location| {
@@ -91,6 +91,11 @@ pub(super) fn judge_failover_test(service: &mut Service, plan: &Plan) {
     evidence.failover_tested = Some(untested.is_none());
     evidence.test_command =
         untested.map(|node| format!("crm resource move {name} {node} --wait{ending}"));
+
+    if untested.is_none() {
+        let tests = evidence.runs.iter().filter(|run| evidence.takeover_nodes.contains(&run.node));
+        evidence.failover_tested_at = tests.filter_map(|run| run.last_ran).min();
+    }
 }
 
 /// Notes for each protected service whether a fence device has ever reset the nodes on which it runs.

@@ -79,6 +79,7 @@ fn a_failover_is_untested_until_the_service_has_run_on_the_other_node() {
 
     let web = pair.assess().services.into_iter().find(|service| service.name == "web").unwrap();
     assert_eq!(web.protected, Some(true));
+    assert_eq!(web.evidence.failover_tested_at, None);
     assert_eq!(web.evidence.test_command.unwrap(), "crm resource move web n2 --wait");
     assert_eq!(pair.evidence("disks").failover_tested, Some(false), "a replica is no proof");
 
@@ -86,6 +87,8 @@ fn a_failover_is_untested_until_the_service_has_run_on_the_other_node() {
     pair.expect("up, protected", "");
     assert_eq!(pair.evidence("disks").failover_tested, Some(true));
     assert_eq!(pair.evidence("web").runs[1].last_ran, Some(103));
+    assert_eq!(pair.evidence("web").failover_tested_at, Some(103));
+    assert_eq!(pair.evidence("disks").failover_tested_at, Some(105));
 }
 
 #[test]
@@ -124,6 +127,7 @@ fn a_new_parameter_makes_the_failover_untested_again() {
 
     let evidence = pair.evidence("web");
     assert_eq!(evidence.failover_tested, Some(false));
+    assert_eq!(evidence.failover_tested_at, None);
     assert!(evidence.runs[1].definition_changed);
     assert_eq!(pair.evidence("disks").failover_tested, Some(true));
 }

@@ -6,6 +6,8 @@ import lab as peers
 from testbed import ENVIRONMENT, HERE, Host, Testbed, wait_for
 
 PROGRAMS = 'ipmi_sim', 'ipmitool', 'fence_ipmilan'
+# Seconds for each command.
+LATENCY = 1
 SLOW_IPMITOOL = 'ipmitool-slow'
 USER, PASSWORD = 'admin', 'secret'
 COMMANDS = """mc_setbmc 0x20
@@ -26,14 +28,15 @@ def device(host: Host) -> str:
             f'lanplus=1 cipher=3 ipmitool_path=/usr/sbin/{SLOW_IPMITOOL}')
 
 
-def install(testbed: Testbed, latency: float) -> None:
-    """Starts the BMCs. The hosts delay each command by `latency` seconds, since ipmitool would repeat a request that
-    the simulator answers late."""
+def install(testbed: Testbed) -> list[str]:
+    """Starts the BMCs, and returns each host's device. The hosts delay each command themselves, since ipmitool would
+    repeat a request that the simulator answers late."""
     wrapper = testbed.programs / SLOW_IPMITOOL
-    wrapper.write_text(f'#!/bin/sh\nsleep {latency}\nexec ipmitool "$@"\n')
+    wrapper.write_text(f'#!/bin/sh\nsleep {LATENCY}\nexec ipmitool "$@"\n')
     wrapper.chmod(0o755)
     for host in testbed.hosts:
         start(host)
+    return [device(host) for host in testbed.hosts]
 
 
 def start(host: Host) -> None:
@@ -57,7 +60,8 @@ set_working_mc 0x20
     with (host.disk / 'log/bmc.log').open('w') as log:
         simulator = subprocess.Popen(command, cwd=directory, env=ENVIRONMENT, stdin=subprocess.DEVNULL, stdout=log,
                                      stderr=log)
-    testbed.simulators.append(simulator)
+    testbed.cleanup.callback(simulator.wait)
+    testbed.cleanup.callback(simulator.kill)
 
     sockets = Path(f'/proc/{testbed.lab.pid("client")}/net/udp')
     wait_for(f'the BMC of {host.name}', lambda: f':{port(host):04X} ' in sockets.read_text(), 30)

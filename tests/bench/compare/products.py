@@ -4,11 +4,11 @@ import secrets
 import shutil
 import subprocess
 import time
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
 
-import ipmi
 import stacks
 from testbed import ENVIRONMENT, NGINX_CONF, SERVICE, Failure, Host, Testbed, wait_for
 
@@ -20,6 +20,8 @@ FIRST_CIB = """<cib validate-with="pacemaker-3.5" admin_epoch="0" epoch="1" num_
 CHECK = '/bin/true'
 # The beginning of the addresses that move together with the service's.
 OTHERS = '10.99.'
+# The name of fence_bench when it stands for a slow BMC. crm recognizes a BMC by the name of its agent.
+BMC_AGENT = 'fence_redfish'
 
 
 @dataclass
@@ -97,6 +99,36 @@ def start_corosync(host: Host) -> None:
     wait_for(f'Corosync on {host.name}', lambda: '@votequorum' in sockets.read_text(), 30, 0.02)
 
 
+@dataclass(frozen=True)
+class Fencing:
+    """The fence devices of a pair."""
+
+    # Sets them up, and returns the agent and the parameters for each host.
+    install: Callable[[Testbed], list[str]]
+    # Seconds for the requests that follow the boot of a host, unless the devices answer at once.
+    busy_seconds: float = 0
+    # Of the first node's device.
+    delay: str = '10s'
+    operations: str = 'op monitor interval=1h'
+
+
+def power_switch(testbed: Testbed) -> str:
+    return f'stonith:fence_bench params switch={testbed.switch} pcmk_status_query=true'
+
+
+def instant_switches(testbed: Testbed) -> list[str]:
+    return [power_switch(testbed) for _ in testbed.hosts]
+
+
+def slow_bmcs(latency: float, testbed: Testbed) -> list[str]:
+    """The power switch under the name of a BMC's agent. It takes `latency` seconds for each request."""
+    shutil.copy(testbed.programs / 'fence_bench', testbed.programs / BMC_AGENT)
+    return [f'stonith:{BMC_AGENT} params switch={testbed.switch} latency={latency}' for _ in testbed.hosts]
+
+
+INSTANT = Fencing(instant_switches)
+
+
 @dataclass
 class Cluster(Stack):
     """What crm and Pacemaker have in common: the configuration and the commands."""
@@ -105,12 +137,9 @@ class Cluster(Stack):
     token: int | None = None
     # Adds a service for each node, and one to the group, which record their starts and stops in `journal`.
     recorded: bool = False
-    # Uses the README's devices for two nodes, and keeps the service on this one.
+    # Gives each of two nodes a device from `fencing`, and keeps the service on this one.
     pair_home: int | None = None
-    # Seconds that the fence device takes for each request.
-    device_latency: float = 0
-    # Gives each node of a pair a BMC that speaks IPMI. The latency then applies to each IPMI command.
-    has_ipmi: bool = False
+    fencing: Fencing = INSTANT
     # The property stonith-action, unless the product's default applies.
     fence_action: str | None = 'off'
 
@@ -119,8 +148,7 @@ class Cluster(Stack):
 
     def install(self, testbed: Testbed, crm: Path) -> None:
         super().install(testbed, crm)
-        if self.has_ipmi:
-            ipmi.install(testbed, self.device_latency)
+        self.host_devices = self.fencing.install(testbed)
 
     @property
     def journal(self) -> Path:
@@ -141,22 +169,19 @@ primitive server ocf:{self.provider}:nginx params configfile={NGINX_CONF} op mon
 {recorded}group web address server{member}
 """
 
-    def power_switch(self) -> str:
-        latency = f' latency={self.device_latency}' if self.device_latency else ''
-        return f'stonith:fence_bench params switch={self.testbed.switch} pcmk_status_query=true{latency}'
-
     def devices(self) -> str:
         names = [host.name for host in self.testbed.hosts]
         if self.pair_home is None:
-            return f'primitive power {self.power_switch()} pcmk_host_list="{" ".join(names)}"'
+            return f'primitive power {power_switch(self.testbed)} pcmk_host_list="{" ".join(names)}"'
 
-        first, second = (ipmi.device(host) if self.has_ipmi else self.power_switch() for host in self.testbed.hosts)
+        first, second = self.host_devices
+        operations = self.fencing.operations
 
         # A new cluster starts each device on the node that it fences, so a failover has to start that device elsewhere.
         # Without these constraints, only the first round would include the time of that start.
-        homes = [f'\nlocation fence-{name}-home fence-{name} 1000: {name}' for name in names if self.device_latency]
-        return f"""primitive fence-{names[0]} {first} pcmk_host_list={names[0]} pcmk_delay_base=10s op monitor interval=1h
-primitive fence-{names[1]} {second} pcmk_host_list={names[1]} op monitor interval=1h
+        homes = [f'\nlocation fence-{name}-home fence-{name} 1000: {name}' for name in names if self.fencing != INSTANT]
+        return f"""primitive fence-{names[0]} {first} pcmk_host_list={names[0]} pcmk_delay_base={self.fencing.delay} {operations}
+primitive fence-{names[1]} {second} pcmk_host_list={names[1]} {operations}
 location home web 1000: {names[self.pair_home - 1]}{"".join(homes)}"""
 
     def form(self) -> None:
@@ -176,7 +201,7 @@ rsc_defaults resource-stickiness=100
         wait_for('all running nodes to be online and idle', self.is_settled, pause=0.3)
 
     def await_devices(self) -> None:
-        time.sleep(4 * self.device_latency)
+        time.sleep(self.fencing.busy_seconds)
 
     def is_settled(self) -> bool:
         try:

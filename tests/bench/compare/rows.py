@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from statistics import median
@@ -16,17 +16,21 @@ from typing import TypeVar
 
 import cibs
 import ipmi
+import proxmox
 from interruptions import disturbances, plan
 from products import (
+    INSTANT,
     Agents,
     Cluster,
     Crm,
     CrmForAddress,
     CrmOnCorosync,
+    Fencing,
     Imported,
     Keepalived,
     Pacemaker,
     Stack,
+    slow_bmcs,
 )
 from recovery import Crowded
 from testbed import ENVIRONMENT, Failure, Host, Testbed, wait_for
@@ -37,6 +41,9 @@ IDLE_SECONDS = 8
 # Milliseconds. With this token timeout Corosync tolerates the 3 s that crm tolerates by default.
 COROSYNC_TOKEN = 3000
 TENTH = ' version 3\n advert_int 0.1\n'
+# Seconds for each request.
+BMC_LATENCY = 2.5
+SLOW_BMCS = Fencing(partial(slow_bmcs, BMC_LATENCY), busy_seconds=4 * BMC_LATENCY)
 
 
 @dataclass
@@ -118,7 +125,7 @@ crash = partial(failover, Host.power_off)
 hang = partial(failover, lambda host: host.set_paused(True))
 cut_off = partial(failover, lambda host: host.set_cut(True))
 # By the node that runs the service.
-IPMI_EVENTS = {1: {'power loss of node1': crash}, 2: {'power loss of node2': crash, 'hang of node2': hang}}
+PAIR_EVENTS = {1: {'power loss of node1': crash}, 2: {'power loss of node2': crash, 'hang of node2': hang}}
 
 
 def move(stack: Stack) -> float:
@@ -159,30 +166,42 @@ def equally_tolerant(trial: Callable[[Stack], float], more: Mapping[str, Stack])
     return lambda run: each(trial, {'crm': Crm(3), **more, 'Pacemaker': Pacemaker(3, token=run.corosync_token)})(run)
 
 
-def in_pair(trial: Callable[[Stack], float], run: Run, latency: float = 0) -> Samples:
+def in_pair(trial: Callable[[Stack], float], run: Run, fencing: Fencing = INSTANT) -> Samples:
     stacks: dict[str, Stack] = {}
     for node in (1, 2):
-        stacks[f'crm, node{node}'] = Crm(2, pair_home=node, device_latency=latency)
-        stacks[f'Pacemaker, node{node}'] = Pacemaker(2, token=run.corosync_token, pair_home=node, device_latency=latency)
+        stacks[f'crm, node{node}'] = Crm(2, pair_home=node, fencing=fencing)
+        stacks[f'Pacemaker, node{node}'] = Pacemaker(2, token=run.corosync_token, pair_home=node, fencing=fencing)
     return each(trial, stacks)(run)
 
 
-def pair_ipmi(run: Run) -> Samples:
-    """The BMCs' delays outweigh the machine's speed, so the clusters run one after the other."""
-    require(*ipmi.PROGRAMS)
-    products: dict[str, tuple[type[Cluster], int | None, str | None]] = {
-        'crm': (Crm, None, None),
-        'Pacemaker': (Pacemaker, run.corosync_token, None),
-        'Pacemaker (off)': (Pacemaker, run.corosync_token, 'off')}
+def with_real_agent(run: Run, fencing: Fencing, products: Mapping[str, Cluster]) -> Samples:
+    """Timeouts and the devices' delays outweigh the machine's speed, so the clusters run one after the other."""
     samples: Samples = {}
-    for node, events in IPMI_EVENTS.items():
-        for name, (kind, token, action) in products.items():
-            if not run.wants(kind):
+    for node, events in PAIR_EVENTS.items():
+        for name, product in products.items():
+            if not run.wants(type(product)):
                 continue
-            stack = kind(2, token=token, pair_home=node, device_latency=1, has_ipmi=True, fence_action=action)
+            stack = replace(product, pair_home=node, fencing=fencing)
             with run.labs({name: stack}):
                 samples |= run.alternate({f'{name}, {event}': partial(trial, stack) for event, trial in events.items()})
     return samples
+
+
+def pair_ipmi(run: Run) -> Samples:
+    require(*ipmi.PROGRAMS)
+    return with_real_agent(run, Fencing(ipmi.install, busy_seconds=4 * ipmi.LATENCY), {
+        'crm': Crm(2, fence_action=None),
+        'Pacemaker': Pacemaker(2, token=run.corosync_token, fence_action=None),
+        'Pacemaker (off)': Pacemaker(2, token=run.corosync_token, fence_action='off')})
+
+
+def pair_proxmox(run: Run) -> Samples:
+    require('fence_pve', 'openssl')
+    fencing = Fencing(proxmox.install, busy_seconds=2, delay=proxmox.DELAY, operations=proxmox.OPERATIONS)
+    return with_real_agent(run, fencing, {
+        'crm': Crm(2, token=proxmox.TOKEN, fence_action=None),
+        'Pacemaker': Pacemaker(2, fence_action=None),
+        'Pacemaker (10 s)': Pacemaker(2, token=proxmox.TOKEN, fence_action=None)})
 
 
 def interruptions(run: Run) -> Samples:
@@ -353,13 +372,16 @@ ROWS = [
         pair_ipmi,
         [Goal(f'crm, {event}', f'Pacemaker, {event}', limit) for event, limit in
          (('power loss of node1', 1 / 5), ('power loss of node2', 1 / 5), ('hang of node2', 1 / 2))]),
+    Row('pair-proxmox', 'Failure to service restored, two guests with fence_pve and a mock of Proxmox VE', 's', 3,
+        pair_proxmox,
+        [Goal(f'crm, {event}', f'Pacemaker, {event}', 1 / 2) for events in PAIR_EVENTS.values() for event in events]),
     Row('power-loss', 'Power loss to service restored, at the same tolerance', 's', 5,
         equally_tolerant(crash, {LONG_TOKEN: Crm(3, token=30000)}),
         [Goal('crm', 'Pacemaker', 1 / 10), Goal(LONG_TOKEN, 'Pacemaker', 1 / 10)]),
     Row('pair', 'Power loss to service restored, two nodes with a fencing delay of 10 s for node1', 's', 3,
         partial(in_pair, crash), [Goal(f'crm, node{node}', f'Pacemaker, node{node}', 1 / 10) for node in (1, 2)]),
     Row('pair-bmc', 'Power loss to service restored, the same two nodes with BMCs that take 2.5 s', 's', 3,
-        partial(in_pair, crash, latency=2.5), [Goal(f'crm, node{node}', None, 2.5 + 1) for node in (1, 2)]),
+        partial(in_pair, crash, fencing=SLOW_BMCS), [Goal(f'crm, node{node}', None, BMC_LATENCY + 1) for node in (1, 2)]),
     Row('pair-hang', 'Hung node to service restored, two nodes with a fencing delay of 10 s for node1', 's', 3,
         partial(in_pair, hang), []),
     Row('hang', 'Hung node to service restored, at the same tolerance', 's', 5, equally_tolerant(hang, {}),

@@ -158,7 +158,8 @@ class Testbed:
         self.fenced: list[str] = []
         # When it confirmed that, by the clock that also stamps files.
         self.confirmed_at = 0.0
-        self.simulators: list[subprocess.Popen[bytes]] = []
+        # Stops the simulated fence devices.
+        self.cleanup = contextlib.ExitStack()
         self.switch_thread = threading.Thread(target=self.serve_switch, daemon=True)
 
     def up(self, size: int) -> None:
@@ -224,9 +225,7 @@ class Testbed:
     def down(self, logs: Path) -> None:
         """Removes the lab, and keeps the hosts' logs in a subdirectory of `logs`."""
         try:
-            for simulator in self.simulators:
-                simulator.kill()
-                simulator.wait()
+            self.cleanup.close()
             if self.switch_thread.is_alive():
                 os.write(self.requests, b'\n')
                 self.switch_thread.join()

@@ -96,6 +96,7 @@ impl Client<'_> {
         if !is_revert {
             self.refuse_reused_id(commit, &renames)?;
             self.refuse_invalid_director(commit)?;
+            self.refuse_failing_checks(commit)?;
         }
 
         let mut terms = terms.clone();

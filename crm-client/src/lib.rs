@@ -83,6 +83,7 @@ pub mod replicas;
 pub mod resources;
 pub mod revisions;
 pub mod service;
+mod service_checks;
 pub mod stdout;
 pub mod summary;
 pub mod sys;

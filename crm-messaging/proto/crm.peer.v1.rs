@@ -807,6 +807,9 @@ pub struct Failure {
     /// The pending operations of the resource will have no result, and are erased.
     #[prost(bool, tag = "7")]
     pub ends_pending: bool,
+    /// The fail count stays as it is.
+    #[prost(bool, tag = "8")]
+    pub uncounted: bool,
 }
 /// The coordinator asks one node to fence another.
 #[derive(Clone, PartialEq, ::prost::Message)]

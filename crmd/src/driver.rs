@@ -16,6 +16,7 @@
 mod alarm;
 mod background;
 mod batching;
+mod checks;
 mod clients;
 mod conditions;
 mod configuration;
@@ -55,6 +56,7 @@ use crate::scores::ScoreFile;
 use alarm::Alarm;
 use background::Completion;
 pub use background::{Background, Completions};
+pub use checks::Checks;
 pub use clients::Clients;
 pub use configuration::Configuration;
 pub use disk::Disk;
@@ -121,6 +123,8 @@ pub struct Parts {
     pub output: AgentOutput,
     /// Readiness checks, notifications and the archive of incidents.
     pub observer: Observer,
+    /// Asks the services whether they serve, and watches the carriers of their addresses.
+    pub checks: Checks,
     /// The supervisor process and signals.
     pub supervision: Supervision,
     /// Results of background work.
@@ -183,8 +187,9 @@ impl Driver {
         let wake_at = self.controller.wake_at().into_iter().chain(clients_held_until).min();
         self.alarm.set(wake_at.map(|offset| self.started + offset));
 
-        let Parts { group, results, remotes, disk, completions, clients, supervision, .. } =
-            &mut self.parts;
+        let Parts {
+            group, results, remotes, disk, completions, clients, supervision, checks, ..
+        } = &mut self.parts;
         let (heartbeat, notices) = supervision.split();
         let input = tokio::select! {
             biased;
@@ -198,6 +203,7 @@ impl Driver {
                 self.report_troubles()?;
                 self.on_completion(completion)?
             }
+            Some(has_changed) = checks.next_result() => self.on_check_result(has_changed)?,
             Some(input) = remotes.recv() => Some(input),
             Some(request) = clients.recv(), if clients_held_until.is_none() => {
                 self.parts.clients.accept(request, self.parts.group.engine(), self.started.elapsed())
@@ -283,7 +289,11 @@ impl Driver {
         }
 
         self.late_plan = self.parts.planner.every_second();
+        self.parts.checks.every_second(&self.controller);
         self.report_troubles()?;
+        if let Some(answers) = self.parts.checks.answers() {
+            self.step(Input::Answers(answers))?;
+        }
 
         let Parts { events, observer, group, .. } = &mut self.parts;
         events.save_ledger(self.controller.observations().ledger());
@@ -303,7 +313,7 @@ impl Driver {
 
     /// Collects the problems of this machine from the parts, and reports them to the controller if they have changed.
     fn report_troubles(&mut self) -> Result<(), End> {
-        let Parts { configuration, disk, disk_probe, executor, .. } = &self.parts;
+        let Parts { configuration, disk, disk_probe, executor, checks, .. } = &self.parts;
         let node = self.controller.local_name();
 
         let mut troubles = configuration.troubles(&node);
@@ -311,13 +321,26 @@ impl Driver {
         troubles.extend(disk.trouble(&node));
         troubles.extend(self.late_plan.clone());
         troubles.extend(violations::trouble(&node));
-        troubles.extend(conditions::troubles(&node, executor.conditions()));
+
+        let mut found = checks.conditions();
+        found.extend(executor.conditions().into_iter().map(conditions::Found::from));
+        troubles.extend(conditions::troubles(&node, found));
 
         if troubles != self.troubles {
             self.troubles.clone_from(&troubles);
             self.step(Input::Troubles(troubles))?;
         }
         Ok(())
+    }
+
+    /// Publishes what a check has found, without waiting for the next second.
+    fn on_check_result(&mut self, has_changed: bool) -> Result<Option<Input>, End> {
+        if !has_changed {
+            return Ok(None);
+        }
+
+        self.report_troubles()?;
+        Ok(self.parts.checks.answers().map(Input::Answers))
     }
 
     /// Translates a signal or a notice from the supervisor into an input.

@@ -479,6 +479,7 @@ async fn serve(
         remotes: crate::executor::remote::Remotes::new(hosts.clone(), hosts, lrm.clone()),
         fencer: Fencer::new(lrm.clone(), background.clone()),
         planner: Planner::new(background.clone()),
+        checks: driver::Checks::default(),
         disk,
         fence_state: FenceStateFile::start(&places.state),
         disk_probe,

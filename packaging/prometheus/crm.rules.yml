@@ -98,7 +98,7 @@ groups:
           description: "Run 'crm cluster health' for a suggested timeout."
 
       - alert: CrmChosenRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|node-maintenance|service-unprotected|service-files-differ|certificate-expired|protection-unknown|all-resources-stopped|all-nodes-standby|commit-unconfirmed|command-unfinished|resource-unmanaged|condition-notice"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|node-maintenance|node-avoided|service-unprotected|service-files-differ|certificate-expired|protection-unknown|all-resources-stopped|all-nodes-standby|commit-unconfirmed|command-unfinished|resource-unmanaged|condition-notice"})
         for: 4h
         annotations:
           summary: "{{ $labels.job }} has reported {{ $labels.code }} for 4 hours"

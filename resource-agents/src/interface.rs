@@ -1,11 +1,14 @@
-//! The state of the interface on which `IPaddr2` has an address, or would add it. This is for the readiness checks.
+//! The state of the interface on which `IPaddr2` has an address, or would add it. This is for the checks of the
+//! daemon and its observer.
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, UdpSocket};
+use std::os::fd::OwnedFd;
 
-use nix::libc::{IFF_RUNNING, IFF_UP};
+use nix::libc::{IFF_RUNNING, IFF_UP, RTMGRP_LINK};
 
 use crate::ipaddr2::netlink::{Link, Netlink};
+use crate::resident;
 
 /// Whether clients could reach an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +39,24 @@ pub fn carrier(ip: IpAddr, nic: Option<&str>) -> io::Result<Carrier> {
     })
 }
 
+/// Notices when any interface of this host changes.
+pub struct LinkChanges(OwnedFd);
+
+impl LinkChanges {
+    /// Subscribes. Read the current state afterwards, so that no change is missed.
+    ///
+    /// # Errors
+    /// The kernel cannot be asked.
+    pub fn subscribe() -> io::Result<LinkChanges> {
+        resident::subscribe(RTMGRP_LINK).map(LinkChanges)
+    }
+
+    /// Whether there was a change since the last call. It does not block.
+    pub fn take(&self) -> bool {
+        resident::drain(&self.0)
+    }
+}
+
 /// The name of an interface that has the address, but is not up.
 fn disabled_holder(netlink: &mut Netlink, ip: IpAddr) -> io::Result<Option<String>> {
     for address in netlink.addresses(ip)?.into_iter().filter(|address| address.ip == ip) {
@@ -58,6 +79,12 @@ pub fn has_address(ip: IpAddr, nic: Option<&str>) -> io::Result<bool> {
 
     let mut all = netlink.addresses(ip)?.into_iter();
     Ok(all.any(|address| address.ip == ip && address.index == link.index && !address.dad_failed))
+}
+
+/// Whether this host does not have an address: the kernel refuses to bind a socket to it.
+pub fn is_foreign(address: IpAddr) -> bool {
+    UdpSocket::bind((address, 0))
+        .is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
 }
 
 /// Where a host has a default route.

@@ -168,9 +168,13 @@ impl Events {
 
 /// A netlink socket that becomes readable when an interface or an address changes.
 pub fn network_events() -> io::Result<OwnedFd> {
+    subscribe(libc::RTMGRP_LINK | libc::RTMGRP_IPV4_IFADDR | libc::RTMGRP_IPV6_IFADDR)
+}
+
+/// A netlink socket that becomes readable with each event of these multicast groups.
+pub fn subscribe(groups: libc::c_int) -> io::Result<OwnedFd> {
     let flags = SockFlag::SOCK_CLOEXEC;
     let events = socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkRoute)?;
-    let groups = libc::RTMGRP_LINK | libc::RTMGRP_IPV4_IFADDR | libc::RTMGRP_IPV6_IFADDR;
     bind(events.as_raw_fd(), &NetlinkAddr::new(0, groups.cast_unsigned()))?;
     Ok(events)
 }

@@ -4,6 +4,7 @@ mod access;
 mod addresses;
 mod advice;
 mod announcements;
+mod checks;
 mod conditions;
 mod copies;
 mod day_two;
@@ -62,6 +63,7 @@ const SUITES: &[Suite] = &[
     ("shell_commands", shell_commands::cases),
     ("shell_live", shell_live::cases),
     ("substitutes", substitutes::cases),
+    ("checks", checks::cases),
     ("conditions", conditions::cases),
     ("service_state", service_state::cases),
     ("upgrade", upgrade::cases),

@@ -116,19 +116,19 @@ fn all_clear(s: &Stage) -> Result<(), Failed> {
 
 fn tested_failover(s: &Stage) -> Result<(), Failed> {
     up(s)?;
-    until(s, "n2", "crm status | grep -x 'Services up, failover untested: app'")?;
+    until(s, "n2", "crm status | grep -x 'Services running, failover untested: app'")?;
     s.sh("n2", "crm status | grep ': crm resource move app n2 --wait$'")?;
     expect(s, "")?;
 
     s.sh("n1", "crm -w node standby n1 && crm node online n1 && crm -w resource move app n1")?;
-    until(s, "n2", "crm status | grep -x 'Services up, fencing untested: app'")?;
+    until(s, "n2", "crm status | grep -x 'Services running, fencing untested: app'")?;
     s.sh("n2", "crm status | grep ': crm cluster fence-test --for-real n1$'")?;
 
     s.sh("n2", "crm -F cluster fence-test --for-real n1")?;
     until(
         s,
         "n2",
-        "crm why app | head -n 1 | grep '^app is up, protected: n2 would take it over'",
+        "crm why app | head -n 1 | grep '^app is running, protected: n2 would take it over'",
     )?;
     for command in ["status", "why app"] {
         until(s, "n2", &format!("crm {command} | grep -x '  failover last tested [0-9hms]* ago'"))?;
@@ -145,7 +145,7 @@ fn tested_failover(s: &Stage) -> Result<(), Failed> {
 
     s.sh("n1", "crm resource param app set fake other")?;
     until(s, "n2", "crm why app | grep 'last run: .*its definition has changed since'")?;
-    until(s, "n2", "crm status | grep -x 'Services up, failover untested: app'")
+    until(s, "n2", "crm status | grep -x 'Services running, failover untested: app'")
 }
 
 fn slow_stop(s: &Stage) -> Result<(), Failed> {

@@ -38,7 +38,7 @@ mod words;
 pub use baseline::{Baseline, monitor_interval};
 pub use cause::explain;
 pub use crm_rules::fencing::{delay, topology};
-pub use crm_rules::plan::{Busy, Rule, Situation};
+pub use crm_rules::plan::{Busy, Rule, Situation, avoided};
 pub use defects::{FailedTest, LossyInstance, Obstacle, StaleCopy, Unfit};
 pub use devices::is_manual;
 pub use fault::Fault;

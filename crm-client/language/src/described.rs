@@ -27,7 +27,10 @@ const DEPRECATED: [&str; 5] = [
     "stop-removed-resources",
 ];
 /// Names that we still read and Pacemaker 3 does not list.
-const UNLISTED: [&str; 14] = [
+const UNLISTED: [&str; 17] = [
+    crm_core::model::checks::URL,
+    crm_core::model::checks::COMMAND,
+    crm_core::model::checks::TIMEOUT,
     crate::meta::READINESS_CHECKS,
     crm_core::acl::READINESS_COMMAND,
     "crmd-finalization-timeout",

@@ -1,6 +1,7 @@
 //! The meta attributes: what a resource, a clone or a group tells the cluster about itself.
 
 use crm_core::acl::READINESS_COMMAND;
+use crm_core::model::checks;
 use crm_core::model::properties::name::REMOTE_FAILURE_TIMEOUT;
 
 use crate::properties::{Kind, Property};
@@ -25,6 +26,14 @@ pub const RESOURCE: &[Property] = &[
         "false",
         "allow the resource on nodes that node health would exclude",
     ),
+    m(checks::URL, Kind::Text, "", "a URL that the active node requests every 2 s"),
+    m(
+        checks::COMMAND,
+        Kind::Text,
+        "",
+        "a shell command that the active node runs as root every 2 s; 0 means that the service answers",
+    ),
+    m(checks::TIMEOUT, Kind::Time, "10s", "how long the service may go without a good answer"),
     m(
         "container-attribute-target",
         Kind::Text,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::event::{COMMAND_ATTRIBUTES, Code};
 use crm_api::proto::Event;
+use crm_core::model::marks;
 use crm_core::model::status::history::base;
 
 use super::log::{Fact, Log};
@@ -93,17 +94,21 @@ fn cause_of(log: &Log<'_>, at: usize) -> Cause {
         Some(Code::Joined | Code::Started) => Cause::NodeJoined { node },
         Some(Code::Attribute) => condition_behind(log, at)
             .unwrap_or(Cause::Attribute { node, name: fact.action.clone() }),
+        Some(Code::Condition) => Cause::Condition { node, resource, reason },
         Some(Code::Cleanup) => Cause::Cleanup { resource },
         Some(Code::TicketChanged) => Cause::Ticket,
         _ => Cause::Unknown,
     }
 }
 
-/// The condition that an agent has reported together with a new promotion score, such as a failed disk.
+/// The condition that an agent has reported together with a new promotion score or a mark, such as a failed disk.
 fn condition_behind(log: &Log<'_>, at: usize) -> Option<Cause> {
     const TOGETHER_MS: u64 = 30_000;
     let score = &log.facts[at];
-    let resource = score.action.strip_prefix("master-")?;
+    let resource = match marks::Kind::of_attribute(&score.action) {
+        Some((_, marked)) => marked,
+        None => score.action.strip_prefix("master-")?,
+    };
     let first = log.facts.partition_point(|it| it.time + TOGETHER_MS < score.time);
     let near = log.facts[first..].iter().take_while(|it| it.time < score.time + TOGETHER_MS);
     let own = near.filter(|it| it.is(Code::Condition) && base(&it.resource) == resource);

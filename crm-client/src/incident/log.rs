@@ -5,6 +5,7 @@ use std::ops::Deref;
 
 use crm_api::event::{Code, PreviousEnd};
 use crm_api::proto::Event;
+use crm_core::scalar::condition::{NO_ANSWER, NO_CARRIER};
 
 use crate::history::{Entry, Merged};
 
@@ -92,6 +93,11 @@ impl<'a> Fact<'a> {
     pub fn is_unsupervised_crash(&self) -> bool {
         let is_crash = PreviousEnd::named(&self.action) == PreviousEnd::Crash;
         self.is(Code::Started) && is_crash && self.exit_code.is_none()
+    }
+
+    /// Whether it is a daemon's report that a running service fails its check, or that its address has no carrier.
+    pub fn is_unserved(&self) -> bool {
+        self.is(Code::Condition) && [NO_ANSWER, NO_CARRIER].contains(&self.action.as_str())
     }
 
     pub fn is_recorded_by(&self, node: &str) -> bool {

@@ -213,6 +213,8 @@ codes! {
         "The cluster is in maintenance mode.";
     NodeMaintenance "node-maintenance" Notice Node
         "The node is in maintenance.";
+    NodeAvoided "node-avoided" Notice Resource
+        "The service could not serve on a node, and returns there only if no other node can take it.";
     ServiceUnprotected "service-unprotected" Notice Resource
         "Because of the configuration or a hold, such as a ban or standby, the service would not survive the loss of a node.";
     ProtectionUnknown "protection-unknown" Notice Cluster

@@ -51,6 +51,7 @@ mod tickets;
 mod twins;
 pub mod unfinished;
 pub mod units;
+mod unserved;
 mod vrrp;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,9 +59,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
-use crm_assess::Situation;
+use crm_assess::{Situation, avoided};
 use crm_core::cib::{Element, upgrade};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
+use crm_core::model::marks;
 use crm_core::model::properties::{Properties, name, override_value};
 use crm_core::model::status;
 use crm_core::model::status::planning::{self, hold_on_remote_node};
@@ -317,6 +319,7 @@ impl Assessment {
         resources::check(self, daemon, &mut problems);
         // An agent also warns of an unreachable peer if the cluster has stopped that peer, which is no fault.
         conditions::excuse_stopped_peers(&self.cluster, &mut problems);
+        unserved::check(self, &mut problems);
         agents::check(self, &mut problems);
         agents::failed_probes(self, &mut problems);
         problems.extend(vrrp::check(self));
@@ -495,7 +498,10 @@ fn schedule_like_daemon(planned: &Element, cluster: &Arc<Cluster>, moment: Momen
     let mut reduced = planned.clone();
     let has_awaited_nodes = planning::keep_awaited_stopped(&mut reduced);
 
-    if has_awaited_nodes {
+    let has_marks = !marks::all(&reduced).is_empty();
+    avoided::ban_marked_nodes(&mut reduced, moment);
+
+    if has_awaited_nodes || has_marks {
         scheduler::schedule(&scheduler_input(&reduced, moment))
     } else {
         scheduler::decide(Arc::clone(cluster), &scheduler_input(planned, moment))

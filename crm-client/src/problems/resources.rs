@@ -7,9 +7,7 @@ use crm_core::explain::{self, ResourceReport};
 use crm_core::model::status::history::base;
 use crm_core::scalar::is_true;
 use crm_core::scheduler::input::failcount;
-use crm_core::scheduler::model::{
-    Cause, Cluster, HistoryOp, NodeIx, Resource, Role, RscIx, Task, View as _,
-};
+use crm_core::scheduler::model::{Cause, HistoryOp, NodeIx, Resource, Role, RscIx, Task, View as _};
 use crm_core::transition::OpKey;
 use crm_language::vocabulary::boolean;
 
@@ -522,13 +520,6 @@ fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
             );
         }
 
-        if history.rsc.is_some_and(|rsc| keeps_failing_in_place(&it.cluster, rsc, history.node)) {
-            let id = base(name);
-            help += &format!(
-                ". It keeps being restarted on {node}, because it has no migration-threshold; 'crm resource ban {id} {node}' moves it away"
-            );
-        }
-
         let problem = Problem::new(Code::OperationFailed, name, text, help);
         // A fence agent runs no application.
         let is_fence_device = history.rsc.is_some_and(|rsc| it.cluster[rsc].is_fence_device);
@@ -536,21 +527,6 @@ fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
             (!is_fence_device).then(|| describe::failure_summary(&it.cluster, op, node));
         all.push(Problem { without_exit_reason, ..problem });
     }
-}
-
-/// Whether a resource that could move has failed repeatedly on a node, and no number of failures will move it.
-fn keeps_failing_in_place(cluster: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
-    const REPEATED: i64 = 3;
-
-    let count = failcount::recorded(cluster, rsc, node).count;
-    let can_move = cluster.nodes.len() > 1 && cluster[cluster.top_of(rsc)].clone_data().is_none();
-    let has_threshold = cluster[rsc].migration_threshold < Score::INFINITY;
-    let is_there = cluster[rsc].active_on.contains(&node);
-
-    is_there
-        && can_move
-        && !has_threshold
-        && (Score::new(REPEATED)..Score::INFINITY).contains(&count)
 }
 
 /// Whether a resource is an instance of a replicated MySQL database that has a running primary.

@@ -15,11 +15,11 @@
 //! - A [`Trouble`] is a problem that the daemon reports. The [`Bulletin`] is what the coordinator's observer publishes.
 
 mod intent;
+mod questions;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_api::observation::{Need, Outcome};
 use crm_api::trouble::Trouble;
 use crm_core::agents::Facts;
 use crm_core::model::status::{self, NodeState, history::base};
@@ -27,6 +27,7 @@ use crm_core::scalar::condition::Severity;
 use crm_core::scheduler::model::{History, HistoryOp, NodeIx, Role, RscIx, Task, View as _};
 
 use self::intent::{Intent, NeededRole};
+use self::questions::Questions;
 use super::resources::is_enabled;
 use super::{Assessment, Code, Daemon, Problem};
 use crate::replicas::Replicated;
@@ -89,8 +90,8 @@ impl State {
 }
 
 impl Daemon {
-    /// Why primitives cannot serve clients even if they run, by primitive ID and node name: their agent reports a
-    /// critical condition, or their network interface has failed its check.
+    /// Why primitives cannot serve clients even if they run, by primitive ID and node name: their agent or their
+    /// node's daemon reports a critical condition.
     pub fn impairments(&self) -> Impairments {
         let mut impairments = BTreeMap::new();
 
@@ -99,15 +100,6 @@ impl Daemon {
                 && severity == Severity::Critical
             {
                 impairments.insert((base(&resource).to_string(), node), text);
-            }
-        }
-
-        for (node, report) in &self.observed.reports {
-            for check in report.checks.iter().filter(|check| check.need == Need::Interface) {
-                let Outcome::Failed(reason) = &check.outcome else { continue };
-                for id in &check.resources {
-                    impairments.insert((id.clone(), node.clone()), reason.clone());
-                }
             }
         }
 
@@ -186,6 +178,7 @@ struct Judge<'a> {
     assessment: &'a Assessment,
     impairments: Impairments,
     intent: Intent,
+    questions: Questions<'a>,
     /// The operation history of each active instance.
     histories: BTreeMap<(RscIx, NodeIx), &'a History>,
     /// The nodes whose daemon is restarting.
@@ -207,7 +200,7 @@ struct WantedParts<'a> {
 impl<'a> Judge<'a> {
     fn new(
         assessment: &'a Assessment,
-        daemon: Option<&Daemon>,
+        daemon: Option<&'a Daemon>,
         intent: Intent,
         problems: &'a [Problem],
     ) -> Judge<'a> {
@@ -236,6 +229,7 @@ impl<'a> Judge<'a> {
             assessment,
             impairments: extend_to_drbd_users(impairments, &assessment.replicated),
             intent,
+            questions: Questions::new(&assessment.cib, cluster, daemon.map(|it| &it.observed)),
             histories,
             restarting_nodes: status::away(&assessment.cib).filter_map(NodeState::name).collect(),
             nodes_without_disk: troubles.into_iter().filter_map(node_with_failed_disk).collect(),
@@ -266,10 +260,13 @@ impl<'a> Judge<'a> {
             (true, None)
         };
         let State { serving, since, reason, lacks_monitor } = State::of_service(&states);
+        let answers = serving == Serving::Up && self.questions.is_answered(top);
 
         Some(Service {
             name: cluster[top].xml_id.to_string(),
             serving,
+            answers,
+            check_command: self.questions.missing_check(top).filter(|_| serving == Serving::Up),
             since,
             reason: reason.or_else(|| stop_cause.cloned()),
             wanted,
@@ -386,6 +383,9 @@ impl<'a> Judge<'a> {
 
         if let Some(reason) = self.impairments.get(&(id.to_string(), host.to_string())) {
             return State::down(format!("{id} on {host}: {reason}"));
+        }
+        if self.questions.is_awaited(id, node) {
+            return State::down(format!("{id} has not answered its check on {host} yet"));
         }
         if self.nodes_without_disk.contains(host) {
             return State::unknown(format!("the disk of {host} cannot be written"));

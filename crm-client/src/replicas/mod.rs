@@ -416,8 +416,9 @@ fn add_reports(data: &mut Replicated, observed: &Observed, troubles: &[Trouble])
         copy.resync = copy.drbd.as_ref().and_then(Status::progress).map(Some);
 
         for trouble in troubles {
-            let Trouble::Condition { resource, node, code, severity, progress, text, advice } =
-                trouble
+            let Trouble::Condition {
+                resource, node, code, severity, progress, text, advice, ..
+            } = trouble
             else {
                 continue;
             };
@@ -478,6 +479,7 @@ mod tests {
             progress: None,
             text: String::new(),
             advice: String::new(),
+            delay_s: None,
         };
 
         add_reports(&mut data, &Observed::default(), &[busy]);

@@ -74,6 +74,11 @@ pub struct Service {
     pub name: String,
     /// Whether clients are served.
     pub serving: Serving,
+    /// Whether it is up and answers requests: those of its check, or of a monitor that makes one. The status says
+    /// "running" for a service that is up without that.
+    pub answers: bool,
+    /// For a service with an address that nothing asks: the command that adds a check.
+    pub check_command: Option<String>,
     /// Since when at least, in seconds of the epoch; none if that is not known.
     pub since: Option<i64>,
     /// Why it is not up.
@@ -122,28 +127,30 @@ impl Service {
     }
 
     /// Whether it serves and whether it is protected, in a few words, such as `up, not protected`.
-    pub fn summary(&self) -> &'static str {
+    pub fn summary(&self) -> String {
         if self.is_stopped_indirectly {
-            return "stopped on purpose";
+            return "stopped on purpose".into();
         }
         if !self.wanted {
-            return "disabled";
+            return "disabled".into();
         }
         if self.serving != Serving::Up {
-            return self.serving.as_str();
+            return self.serving.as_str().into();
         }
         if self.is_partial {
-            return "partly disabled";
+            return "partly disabled".into();
         }
 
-        match self.protected {
-            Some(true) if self.evidence.failover_tested == Some(false) => "up, failover untested",
-            Some(true) if !self.evidence.untested_fencing.is_empty() => "up, fencing untested",
-            Some(true) => "up, protected",
-            Some(false) => "up, not protected",
-            None if self.evidence.doubt.is_some() => "up, protection unknown",
-            None => Serving::Up.as_str(),
-        }
+        let activity = if self.answers { "up" } else { "running" };
+        let protection = match self.protected {
+            Some(true) if self.evidence.failover_tested == Some(false) => "failover untested",
+            Some(true) if !self.evidence.untested_fencing.is_empty() => "fencing untested",
+            Some(true) => "protected",
+            Some(false) => "not protected",
+            None if self.evidence.doubt.is_some() => "protection unknown",
+            None => return activity.into(),
+        };
+        format!("{activity}, {protection}")
     }
 }
 

@@ -1,4 +1,4 @@
-//! What an agent reports about a resource that runs, such as a lost replica. It is no failure, and changes no plan.
+//! What an agent reports about a resource that runs, such as a lost replica. It is no failure.
 //!
 //! A monitor writes each condition to standard error as one line: [`PREFIX`], and then the severity, code, progress, text
 //! and advice, separated by tabs.
@@ -32,6 +32,14 @@ pub const SEMI_SYNC_OFF: &str = "semi-sync-off";
 pub const NO_REAL_SERVER: &str = "no-real-server";
 /// The code for a director with NAT whose kernel forwards no packets.
 pub const FORWARDING_OFF: &str = "forwarding-off";
+/// The code for a database server that has not greeted a client for a while.
+pub const NO_GREETING: &str = "no-greeting";
+/// The code for a disk that has requests, and completes none of them.
+pub const VOLUME_STALLED: &str = "volume-stalled";
+/// The code for a service that fails its check. The daemon reports it, and not an agent.
+pub const NO_ANSWER: &str = "no-answer";
+/// The code for an address whose interface is down or has no carrier. The daemon reports it too.
+pub const NO_CARRIER: &str = "no-carrier";
 /// The beginning of another line, with which a monitor names a process ID. It runs again as soon as that process exits.
 pub const WATCH_PREFIX: &str = "crm-watch:";
 const MAX_CODE: usize = 64;

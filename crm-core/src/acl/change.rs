@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::commands::{READINESS_COMMAND, readiness_commands};
+use super::commands::{PRIVILEGED, defined_values};
 use super::{Policy, Rights};
 use crate::cib::{Child, Element};
 use crate::model::status;
@@ -41,11 +41,12 @@ impl Policy {
         let change = Change { old, new };
         change.compare(0, 0)?;
 
-        let adds_command = !readiness_commands(after).is_subset(&readiness_commands(before));
-        if adds_command && !may_define_resources(&change.old) {
-            let path = format!(
-                "{READINESS_COMMAND}, which takes write access to /cib/configuration/resources"
-            );
+        let has_new_value =
+            |name: &&str| !defined_values(after, name).is_subset(&defined_values(before, name));
+        if !may_define_resources(&change.old)
+            && let Some(name) = PRIVILEGED.into_iter().find(has_new_value)
+        {
+            let path = format!("{name}, which takes write access to /cib/configuration/resources");
             return Err(Denied { path });
         }
         Ok(())

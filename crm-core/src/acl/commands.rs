@@ -1,18 +1,24 @@
-//! The meta attribute that names a command for root. A role that may only change meta attributes must not gain that.
+//! The meta attributes that make a node run a command as root, or send a request. A role that may only change meta
+//! attributes must not gain that.
 
 use std::collections::BTreeSet;
 
 use crate::cib::Element;
+use crate::model::checks;
 
 /// The meta attribute that names the readiness check of a resource.
 pub const READINESS_COMMAND: &str = "readiness-command";
 
-/// The commands that a configuration defines. Only a user who may write the section `resources` can add one.
+/// The meta attributes to which only a user who may write the section `resources` can give a new value.
+pub(super) const PRIVILEGED: [&str; 3] = [READINESS_COMMAND, checks::URL, checks::COMMAND];
+
+/// The values that a configuration defines for such an attribute.
 ///
-/// A value that reaches the attribute in another way, as through `id-ref`, is not among them and must not be run.
-pub fn readiness_commands(cib: &Element) -> BTreeSet<&str> {
+/// A value that reaches the attribute in another way, as through `id-ref`, is not among them and must not be used.
+pub fn defined_values<'a>(cib: &'a Element, attribute: &str) -> BTreeSet<&'a str> {
     let elements = cib.child("configuration").into_iter().flat_map(Element::descendants);
-    let pairs = elements.filter(|element| element.attr("name") == Some(READINESS_COMMAND));
+    let sets = elements.filter(|element| element.name() == "meta_attributes");
+    let pairs = sets.flat_map(Element::children).filter(|it| it.attr("name") == Some(attribute));
     pairs.filter_map(|pair| pair.attr("value")).collect()
 }
 
@@ -40,11 +46,13 @@ mod tests {
             Policy::written(&before, "alice", |_| false).allows(&before, &after).is_ok()
         };
 
-        for permission in ["//meta_attributes", "//primitive"] {
-            assert!(!is_allowed(permission, READINESS_COMMAND, READINESS_COMMAND, "/bin/false"));
-            assert!(!is_allowed(permission, "description", READINESS_COMMAND, "/bin/true"));
-            assert!(is_allowed(permission, READINESS_COMMAND, "description", "removed"));
+        for name in ["readiness-command", "check", "check-command"] {
+            for permission in ["//meta_attributes", "//primitive"] {
+                assert!(!is_allowed(permission, name, name, "/bin/false"));
+                assert!(!is_allowed(permission, "description", name, "/bin/true"));
+                assert!(is_allowed(permission, name, "description", "removed"));
+            }
+            assert!(is_allowed("//resources", "description", name, "/bin/false"));
         }
-        assert!(is_allowed("//resources", "description", READINESS_COMMAND, "/bin/false"));
     }
 }

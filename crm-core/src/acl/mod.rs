@@ -20,7 +20,7 @@ use crate::model::properties::Properties;
 use crate::xpath::{Index, XPath};
 
 pub use change::Denied;
-pub use commands::{READINESS_COMMAND, readiness_commands};
+pub use commands::{READINESS_COMMAND, defined_values};
 pub use sight::graft;
 
 /// Users whom nothing is denied.

@@ -39,6 +39,8 @@ pub struct Facts {
     pub records: &'static [Record],
     /// Its instances report the state of their copies of the data, from which a handover can be judged.
     pub reports_copies: bool,
+    /// What its monitor shows about the service's clients.
+    pub monitor: Monitor,
     /// It acts only when it starts or stops, so a monitor has nothing to find.
     pub is_momentary: bool,
     /// The built-in agent that can announce its addresses to the neighbours, given the same parameters.
@@ -76,6 +78,17 @@ pub enum Manages {
     Booth,
     /// Nothing: it is a fence agent.
     Fencing(Fencing),
+}
+
+/// What an agent's monitor does with its default parameters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Monitor {
+    /// It may only find that something exists, such as a process.
+    Looks,
+    /// It makes a request, as a client would.
+    Asks,
+    /// The built-in agent asks, and the installed one only looks.
+    AsksIfBuiltIn,
 }
 
 /// The kinds of database servers.
@@ -219,6 +232,15 @@ impl Facts {
     /// often is. It may as well be unrelated, so this justifies only precautions: to wait, or to keep a record.
     pub fn presumed(kind: &str) -> &'static Facts {
         find(&[table::OWN, table::PACKAGED], kind)
+    }
+
+    /// Whether the monitor of an agent makes a request. Only the provider `crm` is certain to be built in.
+    pub fn monitor_asks(agent: &Agent) -> bool {
+        match Facts::of(agent).monitor {
+            Monitor::Looks => false,
+            Monitor::Asks => true,
+            Monitor::AsksIfBuiltIn => agent.provider.as_deref() == Some("crm"),
+        }
     }
 
     /// The kind of a known fence agent.

@@ -1,6 +1,6 @@
 //! The table of agents.
 
-use super::{Check, Database, Facts, Fencing, IdUse, Manages, Place, Published, Record};
+use super::{Check, Database, Facts, Fencing, IdUse, Manages, Monitor, Place, Published, Record};
 
 /// The cautious answers, from which each row departs.
 pub(super) const UNKNOWN: Facts = Facts {
@@ -11,6 +11,7 @@ pub(super) const UNKNOWN: Facts = Facts {
     publishes: None,
     records: &[],
     reports_copies: false,
+    monitor: Monitor::Looks,
     is_momentary: false,
     announcer: None,
 };
@@ -19,7 +20,12 @@ const IGNORES_ID: Facts = Facts { id_use: IdUse::Ignored, ..UNKNOWN };
 
 const STATELESS: Facts = Facts { manages: Manages::Nothing, ..UNKNOWN };
 
-const MYSQL: Facts = Facts { check: Check::MySql, may_prepare: false, ..database(Database::MySql) };
+const MYSQL: Facts = Facts {
+    check: Check::MySql,
+    may_prepare: false,
+    monitor: Monitor::AsksIfBuiltIn,
+    ..database(Database::MySql)
+};
 
 const REPLICATION_INFO: Record = property("_REPL_INFO");
 
@@ -29,7 +35,15 @@ pub(super) type Table = &'static [(&'static [&'static str], Facts)];
 /// The OCF agents that only the provider `crm` has.
 pub(super) static OWN: Table = &[
     (&["addresses"], Facts { check: Check::AddressLists, announcer: Some("addresses"), ..UNKNOWN }),
-    (&["ipvs"], Facts { manages: Manages::VirtualServices, may_prepare: false, ..UNKNOWN }),
+    (
+        &["ipvs"],
+        Facts {
+            manages: Manages::VirtualServices,
+            may_prepare: false,
+            monitor: Monitor::Asks,
+            ..UNKNOWN
+        },
+    ),
     (
         &["vrrp"],
         Facts { manages: Manages::Router, publishes: Some(Published::Priority), ..UNKNOWN },
@@ -80,7 +94,7 @@ pub(super) static PACKAGED: Table = &[
     // Servers.
     (&["nginx"], Facts { id_use: IdUse::Ignored, ..web_server(Check::Nginx) }),
     // Its PID file is named after the resource, unless the configuration names one.
-    (&["apache"], web_server(Check::Apache)),
+    (&["apache"], Facts { monitor: Monitor::Asks, ..web_server(Check::Apache) }),
     (
         &["mysql"],
         Facts {
@@ -207,7 +221,12 @@ const fn web_server(check: Check) -> Facts {
 }
 
 const fn database(kind: Database) -> Facts {
-    Facts { manages: Manages::Database(kind), id_use: IdUse::InClone, ..UNKNOWN }
+    Facts {
+        manages: Manages::Database(kind),
+        id_use: IdUse::InClone,
+        monitor: Monitor::Asks,
+        ..UNKNOWN
+    }
 }
 
 const fn fence_agent(fencing: Fencing) -> Facts {

@@ -4,9 +4,12 @@
 use super::Element;
 use crate::rules::Moment;
 
+/// What the ID of a request to move a resource to a certain node begins with.
+pub const MOVE_PREFIX: &str = "cli-prefer-";
+
 /// Whether a constraint is such a request.
 pub fn is_request(constraint: &Element) -> bool {
-    const NAMES: [&str; 3] = ["cli-ban-", "cli-prefer-", "cli-standby-"];
+    const NAMES: [&str; 3] = ["cli-ban-", MOVE_PREFIX, "cli-standby-"];
     constraint.name() == "rsc_location"
         && constraint.id().is_some_and(|id| NAMES.iter().any(|name| id.starts_with(name)))
 }

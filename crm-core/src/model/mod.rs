@@ -9,10 +9,14 @@
 //! | [`ownership`] | which entries of the configuration are an operator's holds or an agent's records |
 //! | [`status`] | the status section: nodes, operation history, fail counts, tickets, fencing |
 //! | [`instances`] | the state of each resource instance, as the scheduler derives it from the history |
+//! | [`checks`] | the requests by which a node asks a service whether it serves, and their answers |
+//! | [`marks`] | what the coordinator has done about a service that could not serve on a node |
 
 pub mod attributes;
 pub mod change;
+pub mod checks;
 pub mod instances;
+pub mod marks;
 pub mod ownership;
 pub mod properties;
 pub mod status;

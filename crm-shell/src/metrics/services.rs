@@ -11,7 +11,7 @@ use super::prometheus::Page;
 pub fn text(services: &[Service], cib: &Element) -> String {
     let mut page = Page(String::new());
     type Pick = fn(&Service) -> Option<i64>;
-    let all: [(&str, &str, Pick); 4] = [
+    let all: [(&str, &str, Pick); 5] = [
         (
             "crm_service_up",
             "Whether a service that should run serves its clients; absent while that is unknown.",
@@ -19,6 +19,11 @@ pub fn text(services: &[Service], cib: &Element) -> String {
                 let is_known = service.serving != Serving::Unknown && !service.is_partly_up();
                 is_known.then_some((service.serving == Serving::Up).into())
             },
+        ),
+        (
+            "crm_service_answers",
+            "Whether a service is up and answers the requests of its check, or of a monitor that makes one.",
+            |service| Some(service.answers.into()),
         ),
         (
             "crm_service_protected",

@@ -201,6 +201,11 @@ fn services(overview: &Overview, out: &mut String) {
             }
             out.push_str(&format!("  to test it, with a short interruption: {command}\n"));
         }
+
+        // One example is enough.
+        if let Some(command) = all.iter().find_map(|service| service.check_command.as_ref()) {
+            out.push_str(&format!("  to detect a hang, add a check: {command}\n"));
+        }
     }
 }
 

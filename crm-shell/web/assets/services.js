@@ -32,6 +32,12 @@ function stateOf(service) {
   return service.evidence.untested_fencing.length > 0 ? "up, fencing untested" : "up, protected";
 }
 
+/** Its state as it is shown: one that nothing has asked is only "running". @param {ServiceState} service */
+function label(service) {
+  const state = stateOf(service);
+  return service.answers ? state : state.replace("up,", "running,");
+}
+
 /** Why a service is not simply up and protected. @param {ServiceState} service @returns {Child} */
 function explanation(service) {
   const { reason, risk, evidence } = service;
@@ -60,7 +66,7 @@ function serviceItem(service) {
     "li",
     {},
     resourceLink(service.name),
-    span("", badge(TONES[state], state)),
+    span("", badge(TONES[state], label(service))),
     span("muted", explanation(service)),
     span("muted", service.wanted && service.since !== null && ["since ", time(service.since)]),
   );
@@ -68,21 +74,15 @@ function serviceItem(service) {
 
 /** How many services are in each state. @param {ServiceState[]} services */
 function totals(services) {
-  const numbers = Object.keys(TONES).map((state) => ({
-    state,
-    number: services.filter((service) => stateOf(service) === state).length,
-  }));
-  return numbers
-    .filter(({ number }) => number > 0)
-    .map(({ state, number }) => `${number} ${state}`)
-    .join("; ");
+  const labels = services.map(label);
+  return [...new Set(labels)].map((state) => `${labels.filter((it) => it === state).length} ${state}`).join("; ");
 }
 
 /** One sentence for a cluster without problems. @param {ServiceState[]} services */
 export function allClear(services) {
   const states = new Set(services.filter((service) => service.wanted).map(stateOf));
   if (states.size === 1 && states.has("up, protected"))
-    return "Every service that should run is up, and would survive the loss of a node.";
+    return "Every service that should run does, and would survive the loss of a node.";
   return states.has("up, failover untested") ? "No problems, but a failover is untested." : "No problems.";
 }
 

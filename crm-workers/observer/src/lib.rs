@@ -4,6 +4,7 @@
 mod alarms;
 mod archive;
 mod notify;
+mod ports;
 mod program;
 mod readiness;
 mod watch;

@@ -36,6 +36,8 @@ pub struct NodeReport {
     pub strays: Strays,
     /// The addresses that something else has added.
     pub stray_addresses: StrayAddresses,
+    /// The lowest public TCP port of each systemd unit that runs there, by the ID of its resource.
+    pub ports: BTreeMap<String, u16>,
     /// What the last tests of the fence devices have found.
     pub fence_defects: Vec<FenceDefect>,
     /// Why this member gets no vote from the quorum device.
@@ -214,6 +216,8 @@ pub struct Output {
     pub checked_at: Option<i64>,
     /// For [`NodeReport::installed_at`].
     pub installed_at: Option<i64>,
+    /// For [`NodeReport::ports`].
+    pub ports: BTreeMap<String, u16>,
     /// What the daemon itself has found while the checks ran.
     #[serde(skip)]
     pub strays: Strays,

@@ -13,6 +13,8 @@ use crate::task::Task;
 pub const MAX_DEVICE_TEST: Duration = Duration::from_secs(120);
 /// The most units or agents that one query may name.
 pub const MAX_NAMES: usize = 1000;
+/// The longest that a member waits for the answer to a URL.
+pub const MAX_URL_TIMEOUT_MS: u64 = 60_000;
 /// The most bytes of an encoded topic.
 const MAX_BYTES: usize = 512 << 10;
 
@@ -46,6 +48,13 @@ pub enum Topic {
     Drbd,
     /// Repeats the readiness checks. The reply is empty, and follows the member's new report.
     Readiness,
+    /// Requests this URL once, as the check of a service would. The reply is empty if the answer is good.
+    Url {
+        /// The value of the meta attribute `check`.
+        url: String,
+        /// How long the answer may take.
+        timeout_ms: u64,
+    },
     /// Sends a test notification. The reply is [`Deliveries`](crate::observation::Deliveries) in JSON.
     TestNotification,
     /// A step of a setup or a repair. The reply is its result in JSON.
@@ -81,6 +90,9 @@ impl Topic {
             }
             Topic::AgentLog(id) if id.starts_with('-') || !id.chars().all(is_of_id) => {
                 Err("a query for an agent's log must name one resource".into())
+            }
+            Topic::Url { timeout_ms, .. } if *timeout_ms > MAX_URL_TIMEOUT_MS => {
+                Err(format!("a request may wait for at most {MAX_URL_TIMEOUT_MS} ms"))
             }
             _ if self.encode().len() > MAX_BYTES => {
                 Err(format!("a query may have at most {MAX_BYTES} bytes"))
@@ -121,6 +133,7 @@ impl Topic {
             Topic::FenceDevices => MAX_DEVICE_TEST.as_secs() + 5,
             Topic::AgentLog(_) | Topic::Readiness | Topic::TestNotification => 25,
             Topic::Task(task) => task.timeout().as_secs() + 15,
+            Topic::Url { timeout_ms, .. } => 2 * (timeout_ms / 1000) + 15,
             _ => 15,
         })
     }

@@ -83,11 +83,11 @@ macro_rules! troubles {
                 (kind, sentence, fields.into_iter().map(entry).collect())
             }
 
-            /// None if the kind is unknown, or a field is missing or invalid.
+            /// None if the kind is unknown, or a field is invalid or has no value although it needs one.
             fn from_parts(kind: &str, fields: &Fields) -> Option<Trouble> {
                 Some(match kind {
                     $(stringify!($kind) => Trouble::$kind $({
-                        $($field: Field::decode(&fields.get(stringify!($field))?.values)?),*
+                        $($field: Field::decode(fields.get(stringify!($field)).map_or(&[][..], |it| &it.values))?),*
                     })?,)*
                     _ => return None,
                 })
@@ -233,9 +233,11 @@ troubles! {
     /// Watchdogs cannot fence, because each of two nodes has quorum alone.
     IdleWatchdogs = "stonith-watchdog-timeout has no effect with two_node: both nodes have quorum alone, and neither \
                      would be reset. A third vote changes that";
-    /// An agent reports a [condition](crm_scalar::condition).
+    /// An agent or a check reports a [condition](crm_scalar::condition). It had lasted for `delay_s` when it was first
+    /// reported, if that is known.
     Condition {
-        resource: String, node: String, severity: Severity, code: String, progress: Option<u8>, text: String, advice: String
+        resource: String, node: String, severity: Severity, code: String, progress: Option<u8>, text: String, advice: String,
+        delay_s: Option<u32>
     } = "the monitor of {resource} on {node} reports: {text}";
 }
 

@@ -10,3 +10,4 @@ pub mod limits;
 pub mod nodes;
 pub mod plan;
 pub mod related;
+pub mod stacks;

@@ -1,4 +1,4 @@
-//! The conditions of this node's resources, as problems that it shares. They never enter the CIB, so they cause no plan.
+//! The conditions of this node's resources, as problems that it shares. They never enter the CIB.
 
 use std::cmp::Reverse;
 
@@ -8,16 +8,34 @@ use crm_core::scalar::condition::Condition;
 /// This leaves room for the node's other problems among those that its peers keep.
 const MAX_SHARED: usize = 100;
 
+/// A condition of a resource.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Found {
+    pub resource: String,
+    pub condition: Condition,
+    /// How long it had lasted when it was first reported, if that is known.
+    pub delay_s: Option<u32>,
+}
+
+impl From<(String, Condition)> for Found {
+    fn from((resource, condition): (String, Condition)) -> Found {
+        Found { resource, condition, delay_s: None }
+    }
+}
+
 /// The worst first.
-pub(super) fn troubles(node: &str, mut all: Vec<(String, Condition)>) -> Vec<Trouble> {
-    all.sort_by_key(|(_, condition)| Reverse(condition.severity));
+pub(super) fn troubles(node: &str, mut all: Vec<Found>) -> Vec<Trouble> {
+    all.sort_by_key(|found| Reverse(found.condition.severity));
     let omitted = all.split_off(all.len().min(MAX_SHARED));
-    all.extend(omitted.first().map(|(resource, worst)| {
+    all.extend(omitted.first().map(|worst| {
         let text = format!("this and other resources have {} further conditions", omitted.len());
-        (resource.clone(), Condition::omitted(worst.severity, text))
+        Found::from((worst.resource.clone(), Condition::omitted(worst.condition.severity, text)))
     }));
-    let trouble = |(resource, Condition { severity, code, progress, text, advice })| {
-        Trouble::Condition { resource, node: node.into(), severity, code, progress, text, advice }
+
+    let trouble = |Found { resource, condition, delay_s }| {
+        let Condition { severity, code, progress, text, advice } = condition;
+        let node = node.into();
+        Trouble::Condition { resource, node, severity, code, progress, text, advice, delay_s }
     };
     all.into_iter().map(trouble).collect()
 }
@@ -33,6 +51,7 @@ mod tests {
         let one = |id: &str, severity| (id.to_string(), Condition::new(severity, "c", "text", ""));
         let mut all = vec![one("a", Severity::Notice); 150];
         all.push(one("b", Severity::Critical));
+        let all = all.into_iter().map(Found::from).collect();
         let texts: Vec<String> = troubles("n1", all).iter().map(Trouble::to_string).collect();
         assert_eq!((texts.len(), &*texts[0]), (101, "the monitor of b on n1 reports: text"));
         assert!(texts[100].ends_with("51 further conditions"), "{}", texts[100]);

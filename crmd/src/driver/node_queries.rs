@@ -2,6 +2,7 @@
 //! background.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crm_api::observation::Duty;
 use crm_api::topic::Topic;
@@ -13,6 +14,7 @@ use crmd_core::controller::{Controller, Input, topic_of};
 use crmd_core::files;
 
 use super::background::{Background, Completion, Observed};
+use super::checks;
 use crate::history_reply::HistorySource;
 use crate::host_queries::{self, Answer};
 use crate::keys::Keys;
@@ -132,6 +134,10 @@ impl NodeQueries {
             Topic::Task(task) => {
                 self.later(reply, remote::perform(task, author, self.config.clone()))
             }
+            Topic::Url { url, timeout_ms } => self.later(reply, async move {
+                let timeout = Duration::from_millis(timeout_ms);
+                checks::try_url(&url, timeout).await.map(|()| Vec::new())
+            }),
             Topic::Drbd => self.later(reply, host_queries::drbd()),
         }
     }

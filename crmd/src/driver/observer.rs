@@ -307,6 +307,7 @@ impl Observer {
             unchecked,
             checked_at,
             installed_at,
+            ports,
             strays,
             stray_addresses,
             cache,
@@ -327,6 +328,7 @@ impl Observer {
             self.report.unchecked = unchecked;
             self.report.checked_at = checked_at;
             self.report.installed_at = installed_at;
+            self.report.ports = ports;
             self.report.strays = strays;
             self.report.stray_addresses = stray_addresses;
         }

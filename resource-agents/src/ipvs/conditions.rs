@@ -3,8 +3,7 @@
 //! A *condition* is a problem for the administrator's attention, with a code, a description and advice. The *active*
 //! director has the role `Director`, and a *standby* has the role `Backup`.
 
-use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 
 use crm_lvs::config::Coverage;
 use crm_lvs::director::report::{ServiceReport, State};
@@ -12,10 +11,12 @@ use crm_lvs::run::control::Report;
 use crm_lvs::run::{Refusal, Role, SyncProblem};
 use crm_scalar::condition::{Condition, FORWARDING_OFF, NO_REAL_SERVER, Severity, TABLE_REFUSED};
 
+pub use crate::interface::is_foreign;
+
 // Advice for the administrator.
 const DETAILS: &str = "'crm lvs' on that node shows the result of each check";
-const COMPARE_DIRECTORS: &str = "'crm lvs' shows the checks of each node; if a standby reaches the servers, move the \
-    director there";
+const COMPARE_DIRECTORS: &str = "'crm lvs' shows the checks of each node; the director moves by itself if a standby \
+    reaches the servers";
 const CHOOSE_A_CHECK: &str = "choose a check with the parameter checktype or service, and with checkport if the \
     servers have no port; checktype=on confirms that none is wanted";
 const ADD_A_CHECK: &str =
@@ -47,11 +48,6 @@ pub fn is_unfit_standby(report: &Report, may_forward: impl FnOnce() -> bool) -> 
     report.role != Role::Director
         && (report.services.iter().any(is_unserved)
             || of_forwarding(report, is_foreign, may_forward).is_some())
-}
-
-/// Whether this host does not have an address: the kernel refuses to bind a socket to it.
-pub fn is_foreign(address: IpAddr) -> bool {
-    UdpSocket::bind((address, 0)).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
 }
 
 /// Reports an active director that no client can reach, because its node has none of the services' addresses.

@@ -226,6 +226,7 @@ fn state_with_failing_check(nodes: &[&str]) -> serde_json::Value {
             progress: None,
             text: format!("its check {check} fails, which lowers its priority"),
             advice: "repair it".into(),
+            delay_s: None,
         });
     }
     let status = cluster.run("status --json").json();
@@ -330,6 +331,7 @@ fn warning_of_database(code: &str, text: &str, advice: &str) -> Trouble {
         progress: None,
         text: text.into(),
         advice: advice.into(),
+        delay_s: None,
     }
 }
 

@@ -43,7 +43,7 @@ fn a_service_that_failed_everywhere_is_an_outage_with_a_short_reason() {
     assert!(why.starts_with("web: nginx does not run; the rest runs on n1\n"), "{why}");
 
     let why = Layout::web().cluster().run("why web").text;
-    assert!(why.starts_with("web is up, failover untested: n"), "{why}");
+    assert!(why.starts_with("web is running, failover untested: n"), "{why}");
     assert!(why.contains("\n\nweb: it runs on n1\n"), "{why}");
 }
 

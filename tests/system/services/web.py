@@ -42,7 +42,7 @@ class Nginx(Service):
 
 
 class Application(Nginx):
-    """A site's own unit, which starts a script in its own directory through an interpreter."""
+    """A site's own unit, which starts a script in its own directory."""
 
     agent = "systemd:shop"
     program = "/opt/shop/run.sh"
@@ -51,11 +51,11 @@ class Application(Nginx):
 
     def install(self, node: Host, site: str) -> None:
         node.write(self.configuration_file, f"user www-data;\nerror_log stderr;\nevents {{}}\nhttp {{ {site} }}\n")
-        node.write(self.program, f'exec /usr/sbin/nginx -c {self.configuration_file} -g "$1"\n')
+        node.write(self.program, f'#!/bin/sh\nexec /usr/sbin/nginx -c {self.configuration_file} -g "$1"\n', "755")
         node.write(
             "/etc/systemd/system/shop.service",
             "[Service]\nType=forking\nPIDFile=/run/shop.pid\nWorkingDirectory=/opt/shop\nTimeoutStopSec=10\n"
-            f'ExecStart=/bin/sh {self.program} "pid /run/shop.pid;"\n[Install]\nWantedBy=multi-user.target\n',
+            f'ExecStart={self.program} "pid /run/shop.pid;"\n[Install]\nWantedBy=multi-user.target\n',
         )
 
 

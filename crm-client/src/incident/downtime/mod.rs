@@ -7,6 +7,7 @@
 //! | what the coordinator has recorded of whole services | `states`, `intent` |
 //! | when a service was not simply up | `gaps` |
 //! | when a primary may have waited for its replica | `stalls` |
+//! | when a running instance served nobody | `unserved` |
 //! | what was observed, and where services ran | `coverage` |
 //! | one sequence of periods for each service, and its sums | `history` |
 
@@ -18,6 +19,7 @@ mod intent;
 mod lives;
 mod stalls;
 mod states;
+mod unserved;
 
 use std::collections::HashMap;
 
@@ -59,6 +61,7 @@ impl<'a> Downtime<'a> {
 
         let mut gaps = gaps::between_lives(log, catalog, nodes, &intent, &replay.lives);
         gaps.extend(stalls::find(log, catalog, nodes, &replay.lives));
+        gaps.extend(unserved::find(log, catalog, nodes, &replay.lives));
         Downtime { gaps, states, replay, intent }
     }
 

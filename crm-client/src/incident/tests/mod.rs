@@ -10,6 +10,7 @@ mod outages;
 mod output;
 mod stalls;
 mod states;
+mod unserved;
 
 use crm_api::event::{self, Code};
 use crm_api::proto::Event;

@@ -5,6 +5,8 @@ use std::collections::{BTreeSet, HashMap};
 
 use crm_api::event::{Code, PreviousEnd};
 use crm_api::proto::Event;
+use crm_core::model::marks;
+use crm_core::model::status::history;
 
 use super::{Kind, Thread, Threads, blackout};
 use crate::incident::contact::Contacts;
@@ -94,6 +96,13 @@ impl<'a> Tracer<'_, 'a> {
             }
             Code::TransitionEnded | Code::Output | Code::Stopped | Code::Exited => return None,
             Code::Regrouped | Code::Renamed | Code::RenamedInPlace => return None,
+            Code::Condition if fact.is_unserved() => {
+                let thread = self.begin(at, Kind::Failure);
+                self.concern(thread, &fact.resource, fact.time);
+                self.failures.insert(&fact.event.resource, at);
+                thread
+            }
+            Code::Attribute if let Some(thread) = self.fault_behind_mark(fact) => thread,
             Code::Condition
             | Code::ConditionEnded
             | Code::ServiceDown
@@ -196,6 +205,21 @@ impl<'a> Tracer<'_, 'a> {
             | Code::PowerUnknown
             | Code::LeaseOverrun => inherited?,
         })
+    }
+
+    /// The thread of the fault for which the coordinator has set or removed a mark.
+    fn fault_behind_mark(&self, fact: &Fact<'a>) -> Option<usize> {
+        let (_, resource) = marks::Kind::of_attribute(&fact.action)?;
+        self.recent_failure(resource, fact.time)
+    }
+
+    /// The thread of a failure of a resource, if it is so recent that the coordinator's rule may still act on it.
+    fn recent_failure(&self, resource: &str, time: u64) -> Option<usize> {
+        const REACTION_MS: u64 = 30_000;
+
+        let failure = *self.failures.get(resource)?;
+        let is_recent = self.log.facts[failure].time + REACTION_MS >= time;
+        self.threads.of_event(failure).filter(|_| is_recent)
     }
 
     /// A restart from which a node has not returned is a failure of that node.
@@ -359,8 +383,13 @@ impl<'a> Tracer<'_, 'a> {
             self.threads.is_failure(*thread)
                 && (transition.is_none() || *relation >= Relation::ConnectedService)
         });
+        // A service that fails its check is restarted by a reported failure.
+        let is_reported = fact.action == history::REPORTED_FAILURE;
+        let failed_check = self.recent_failure(&fact.resource, fact.time).filter(|thread| {
+            is_reported && self.log.facts[self.threads.get(*thread).root].is_unserved()
+        });
         // The connection to a remote node has the name of that node.
-        let known = consequence.map(|it| it.0).or_else(|| {
+        let known = consequence.map(|it| it.0).or(failed_check).or_else(|| {
             self.contacts.of_absent(&fact.resource).filter(|it| self.threads.is_failure(*it))
         });
         let thread = known.unwrap_or_else(|| {

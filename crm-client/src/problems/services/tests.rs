@@ -105,6 +105,13 @@ impl Pair {
         self.report(node, |it| it.checks.push(check))
     }
 
+    /// Gives `web` a check, for which n1 has published this answer.
+    fn check_web(mut self, answer: &str) -> Pair {
+        let meta = "<meta_attributes id='w'><nvpair id='u' name='check' value='tcp://web:1'/></meta_attributes>";
+        self.cib.find_id_mut("web").unwrap().push(parse(meta).unwrap());
+        self.attribute("n1", "#answer-db", answer)
+    }
+
     fn assess(&self) -> Assessment {
         Assessment::for_user(&self.cib, Sight::Whole, Some(&self.daemon), now())
     }
@@ -116,7 +123,7 @@ impl Pair {
         let mut found = Vec::from_iter(problems.iter().map(|it| it.code.as_str()));
         found.dedup();
         let web = services.iter().find(|it| it.name == "web").unwrap();
-        assert_eq!((web.summary(), &*found.join(" ")), (summary, codes), "{problems:#?}");
+        assert_eq!((&*web.summary(), &*found.join(" ")), (summary, codes), "{problems:#?}");
         problems
     }
 }
@@ -182,8 +189,16 @@ fn an_instance_that_would_take_over_with_a_loss_is_no_protection() {
     let reporting = |resource: &str, node: &str, code: &str, severity| {
         let (resource, node, code) = (resource.into(), node.into(), code.into());
         let (text, advice) = ("it is incomplete".into(), "complete it".into());
-        let trouble =
-            Trouble::Condition { resource, node, code, severity, progress: None, text, advice };
+        let trouble = Trouble::Condition {
+            resource,
+            node,
+            code,
+            severity,
+            progress: None,
+            text,
+            advice,
+            delay_s: None,
+        };
 
         let mut pair = Pair::new();
         pair.daemon.reply.as_mut().unwrap().add_trouble(&trouble);
@@ -306,12 +321,26 @@ fn a_failed_fence_test_concerns_the_other_node() {
 }
 
 #[test]
+fn a_service_is_only_running_until_it_has_answered() {
+    Pair::new().check_web("good").expect(UNTESTED, "");
+    Pair::new().check_web("").expect("running, failover untested", "");
+
+    let services = Pair::new().assess().services;
+    let answering = services.iter().filter(|service| service.answers);
+    assert_eq!(Vec::from_iter(answering.map(|service| &service.name)), ["web"]);
+}
+
+#[test]
+fn an_avoided_node_still_protects_the_service() {
+    Pair::new().attribute("n2", "#avoid-db", "no-answer").expect(UNTESTED, "node-avoided");
+}
+
+#[test]
 fn an_outage_becomes_critical_whatever_its_reason() {
-    let mut pair =
-        Pair::new().check("n1", "ip", Need::Interface, Outcome::Failed("no carrier".into()));
-    pair.expect("down", "node-not-ready service-interrupted");
+    let mut pair = Pair::new().check_web("awaited");
+    pair.expect("down", "service-interrupted");
     pair.daemon.observed.bulletin.down_since.insert("web".into(), now() - LASTING_S);
-    pair.expect("down", "service-down node-not-ready");
+    pair.expect("down", "service-down");
 }
 
 #[test]
@@ -355,6 +384,7 @@ fn the_reason_of_an_agent_that_forbids_a_promotion_is_given() {
             progress: None,
             text: "replication has stopped".into(),
             advice: "run 'START REPLICA' on n2".into(),
+            delay_s: None,
         });
         pair
     };
@@ -436,7 +466,7 @@ fn a_demoted_clone_is_not_up() {
     let services = pair.assess().services;
 
     let disks = services.iter().find(|service| service.name == "disks").unwrap();
-    assert_eq!((disks.summary(), disks.has_outage()), ("stopped on purpose", false));
+    assert_eq!((&*disks.summary(), disks.has_outage()), ("stopped on purpose", false));
 }
 
 #[test]

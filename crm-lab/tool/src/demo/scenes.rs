@@ -37,6 +37,11 @@ pub(super) const SCENES: &[Scene] = &[
         play: by_hand,
     },
     Scene {
+        title: "The web server hangs",
+        about: "Its process still exists, so its monitor finds nothing. A check requests the page, as a client would.",
+        play: hang,
+    },
+    Scene {
         title: "Short interruption",
         about: "The active node's cable is pulled for 1.5 seconds. The power switch reports that the node is on, so the \
                 cluster waits: nothing is fenced, stopped or moved.",
@@ -151,6 +156,41 @@ fn by_hand(stage: &Stage, tell: &mut Narrator) -> Outcome {
     stays(stage, new)?;
     tell.seen(&format!("it stays on {new}: stickiness 100 beats the preference of 50 for node1"));
     Ok(())
+}
+
+fn hang(stage: &Stage, tell: &mut Narrator) -> Outcome {
+    /// Stops the server and its workers with a signal.
+    const FREEZE: &str = r#"read pid < /run/webserver.pid
+        for status in $(grep -ls "^PPid:.$pid\$" /proc/[0-9]*/status); do
+            worker=${status%/status}; kill -STOP ${worker#/proc/}
+        done
+        kill -STOP $pid"#;
+
+    let old = active(stage)?;
+    let url = format!("http://{SERVICE}/");
+    for (name, value) in [("check-timeout", "3s"), ("check", &url)] {
+        stage.crm(old, &["resource", "meta", "webservice", "set", name, value])?;
+        tell.did(&format!("crm resource meta webservice set {name} {value}"));
+    }
+    stage.until(LONG, "the first answer to the check", || {
+        stage.crm(old, &["status"]).is_ok_and(|status| status.contains("Services up"))
+    })?;
+
+    let begin = Instant::now();
+    if !stage.run(old, &["sh", "-c", FREEZE])?.status.success() {
+        return Err(format!("the web server on {old} could not be stopped with a signal"));
+    }
+    tell.did(&format!("sent SIGSTOP to the web server on {old}"));
+    stage
+        .until(LONG, "the service on another node", || stage.holder().is_some_and(|h| h != old))?;
+    let new = active(stage)?;
+    tell.outage("hang", &format!("the service moved to {new}"), &stage.client.since(begin));
+
+    // The other scenes are about whole nodes.
+    stage.crm(new, &["resource", "meta", "webservice", "delete", "check"])?;
+    stage.crm(new, &["resource", "cleanup", "webservice"])?;
+    stage.until_settled()?;
+    stays(stage, new)
 }
 
 fn stays(stage: &Stage, node: &str) -> Outcome {

@@ -27,6 +27,8 @@ fn healthy() -> View {
         evidence: Evidence::default(),
         lacks_monitor: false,
         is_stopped_indirectly: false,
+        answers: true,
+        check_command: None,
         is_partial: false,
         parts: vec![name.into(), part.into()],
     };

@@ -294,7 +294,7 @@ fn state(service: &Service) -> String {
 
     match service.is_running() && !nodes.is_empty() {
         true => format!("{}, on {nodes}", service.summary()),
-        false => service.summary().into(),
+        false => service.summary(),
     }
 }
 

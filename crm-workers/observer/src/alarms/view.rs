@@ -6,7 +6,7 @@ use crm_api::proto::StateReply;
 use crm_client::incident::Incident;
 use crm_client::problems::{Assessment, Code, Problem};
 use crm_client::service::{Observed, Service, is_monitored};
-use crm_core::acl::readiness_commands;
+use crm_core::acl::{READINESS_COMMAND, defined_values};
 use crm_core::model::status::{self, NodeState};
 use crm_core::scheduler::model::{NodeIx, View as _};
 
@@ -70,7 +70,7 @@ impl View {
             nodes: nodes(assessment, observed),
             failures: failures::recent(incidents, now),
         };
-        view.without_commands(&readiness_commands(&assessment.cib))
+        view.without_commands(&defined_values(&assessment.cib, READINESS_COMMAND))
     }
 
     /// An administrator's own command can have a password in any form.

@@ -41,6 +41,7 @@ use self::needs::{Params, Survey};
 use self::results::Results;
 use self::storage::Storage;
 use self::units::Units;
+use crate::ports;
 
 const MODE: &str = "readiness-checks";
 
@@ -103,6 +104,10 @@ pub fn check(cib: &Element, order: &Order, built_in: Vec<BuiltIn>) -> crate::Res
         checked_at: Some(checked_at),
         installed_at: installed_at(),
         held_addresses: strays::held_addresses(&cluster, &primitives),
+        ports: cluster
+            .node_named(&order.node)
+            .map(|node| ports::of_units(&cluster, node))
+            .unwrap_or_default(),
         cache: units.cache()?,
         ..results.into_output()
     })

@@ -9,7 +9,7 @@ use crm_api::observation::{Need, Outcome};
 use crm_client::describe::agent_name;
 use crm_client::notifications::is_executable;
 use crm_client::paths;
-use crm_core::acl::{READINESS_COMMAND, readiness_commands};
+use crm_core::acl::{READINESS_COMMAND, defined_values};
 use crm_core::agents::{Check, Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, RscIx, View as _};
@@ -62,7 +62,7 @@ impl<'a> Survey<'a> {
         Survey {
             cluster,
             orders: orders(cib),
-            commands: readiness_commands(cib),
+            commands: defined_values(cib, READINESS_COMMAND),
             catalog,
             units,
             manages_routes,

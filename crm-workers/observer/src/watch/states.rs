@@ -401,6 +401,8 @@ mod tests {
             evidence: Default::default(),
             lacks_monitor: false,
             is_stopped_indirectly: false,
+            answers: true,
+            check_command: None,
             is_partial: false,
             parts: Vec::new(),
         }

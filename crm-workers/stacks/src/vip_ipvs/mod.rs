@@ -69,9 +69,9 @@ fn configuration(
             expanded.configuration.replace("lvs_support=true", "lvs_ipv6_addrlabel=true");
     }
 
-    let mut parts = vec!["carriers", "directors", "ip"];
+    let mut parts = vec!["directors", "ip"];
     if request.get("gateway").is_some() {
-        parts.extend(["gateway", "gateway-carriers"]);
+        parts.push("gateway");
     }
     for part in parts {
         let resource = format!("{}-{part}", request.text("id"));

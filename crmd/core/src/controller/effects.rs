@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crm_api::proto;
 use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, Version};
+use crm_core::model::checks::Answer;
 use crm_core::model::status::holds::Lease;
 use crm_core::model::status::{self, NodeState, ticket_changes};
 use crm_core::transition::Graph;
@@ -170,6 +171,8 @@ pub enum Input {
     Watchdog(Watchdog),
     /// The problems that the driver has found on this machine have changed. This is the complete new list.
     Troubles(Vec<Trouble>),
+    /// The present results of the checks of the services on this node, by subject.
+    Answers(BTreeMap<String, Answer>),
     /// This node's observer has a report for all members.
     Observed(Box<crm_messaging::proto::peer::Observation>),
     /// How busy this machine is.

@@ -45,6 +45,7 @@ mod start_state;
 mod suspicions;
 mod takeover;
 mod tickets;
+mod unserved;
 mod watchdogs;
 
 // What connects them.
@@ -125,6 +126,7 @@ pub struct Controller {
     suspicions: suspicions::Suspicions,
     takeover: takeover::TakeoverRule,
     tickets: tickets::Tickets,
+    unserved: unserved::Unserved,
     watchdogs: watchdogs::Watchdogs,
 }
 
@@ -157,6 +159,7 @@ impl Controller {
             suspicions: Default::default(),
             takeover: Default::default(),
             tickets: Default::default(),
+            unserved: Default::default(),
             watchdogs: Default::default(),
         }
     }
@@ -285,6 +288,7 @@ impl Controller {
             self.suspicions.wake_at(),
             self.tickets.wake_at(),
             self.secrets.wake_at(),
+            self.unserved.wake_at(cx),
         ];
         timers.into_iter().flatten().min()
     }

@@ -10,7 +10,6 @@ use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{self, envelope::Body};
 use prost::Message as _;
 
-use super::context::Context;
 use super::outbox::Outbox;
 
 /// How many problems of one member are kept.
@@ -54,7 +53,7 @@ impl NodeTroubles {
                     let entry = Entry::new(Code::DiskFailed, node, new.to_string());
                     out.share(Entry { reason: "it is full".into(), ..entry });
                 }
-                Trouble::Condition { resource, node, severity, code, text, .. }
+                Trouble::Condition { resource, node, severity, code, text, delay_s, .. }
                     if *severity > Severity::Notice =>
                 {
                     let entry = Entry::new(Code::Condition, node, new.to_string());
@@ -62,6 +61,7 @@ impl NodeTroubles {
                         resource: resource.clone(),
                         action: code.clone(),
                         reason: text.clone(),
+                        duration_ms: delay_s.map_or(0, |seconds| u64::from(seconds) * 1000),
                         ..entry
                     });
                 }
@@ -87,13 +87,8 @@ impl NodeTroubles {
         self.send(out);
     }
 
-    pub fn on_message(&mut self, cx: &Context, from: NodeId, message: &peer::NodeTroubles) {
-        if from != cx.local() {
-            let reports =
-                message.reports.iter().filter_map(|data| TroubleReport::decode(&data[..]).ok());
-            self.others
-                .insert(from, reports.take(MAX_PER_NODE).map(|report| report.trouble()).collect());
-        }
+    pub fn set_of_peer(&mut self, node: NodeId, troubles: Vec<Trouble>) {
+        self.others.insert(node, troubles);
     }
 
     pub fn begin_view(&mut self, view: &View, out: &mut Outbox) {
@@ -109,15 +104,24 @@ impl NodeTroubles {
     }
 }
 
-/// A condition stays the same one while only its text or its progress changes.
+/// The problems that a member has sent.
+pub fn decode(message: &peer::NodeTroubles) -> Vec<Trouble> {
+    let reports = message.reports.iter().filter_map(|data| TroubleReport::decode(&data[..]).ok());
+    reports.take(MAX_PER_NODE).map(|report| report.trouble()).collect()
+}
+
+/// A condition stays the same one while only its text or its progress changes. The history leaves notices out, so one
+/// that becomes or ceases to be a notice is another.
 fn is_among(trouble: &Trouble, all: &[Trouble]) -> bool {
     let wanted = condition_key(trouble);
     all.iter().any(|other| other == trouble || (wanted.is_some() && condition_key(other) == wanted))
 }
 
-fn condition_key(trouble: &Trouble) -> Option<(&str, &str)> {
+fn condition_key(trouble: &Trouble) -> Option<(&str, &str, bool)> {
     match trouble {
-        Trouble::Condition { resource, code, .. } => Some((resource, code)),
+        Trouble::Condition { resource, code, severity, .. } => {
+            Some((resource, code, *severity == Severity::Notice))
+        }
         _ => None,
     }
 }

@@ -28,7 +28,7 @@ use super::events::Event;
 use super::remotes::Remotes;
 use super::{
     Controller, Effect, Input, LastRun, Refusal, Reply, Request, RequestId, changes, fencing,
-    housekeeping, operations, requests, wire,
+    housekeeping, operations, requests, unserved, wire,
 };
 
 /// How many requests of local clients may be in progress at a time.
@@ -95,6 +95,7 @@ impl Controller {
             }
             Input::Share(event) => out.share(*event),
             Input::Troubles(troubles) => self.node_troubles.set_own(troubles, out),
+            Input::Answers(answers) => unserved::publish_answers(cx, &answers, out),
             Input::Watchdog(watchdog) => self.watchdogs.on_report(cx, watchdog, out),
             Input::Load { percent, cores } => {
                 self.coordination.publish_load(cx, percent, cores, out)

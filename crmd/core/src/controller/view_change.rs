@@ -25,7 +25,9 @@ use super::cib::replica::Replica;
 use super::context::Context;
 use super::membership::{self, Agreement, Exchange, Introduction, Next, Queued};
 use super::roster::removed;
-use super::{Controller, Listing, cib, coordinator, facts, leases, lifecycle, remotes};
+use super::{
+    Controller, Listing, cib, coordinator, facts, leases, lifecycle, node_troubles, remotes,
+};
 use crate::replication::DownEvidence;
 
 impl Controller {
@@ -84,6 +86,7 @@ impl Controller {
             self.fencing.yield_to_lost_nodes(cx, view, out);
         }
         self.node_troubles.begin_view(view, out);
+        self.unserved.begin_view(cx, view);
         self.observations.begin_view(cx.local(), view, out);
 
         // The ring drops a node before its failure timeout if a fence device reports it as off. The wait for its lease
@@ -154,7 +157,11 @@ impl Controller {
                 }
             }
             Body::NodeTroubles(message) => {
-                self.node_troubles.on_message(&self.context, from, &message);
+                let troubles = node_troubles::decode(&message);
+                self.unserved.on_troubles(&self.context, from, &troubles);
+                if is_from_peer {
+                    self.node_troubles.set_of_peer(from, troubles);
+                }
             }
             body => self.apply_or_queue(from, body),
         }

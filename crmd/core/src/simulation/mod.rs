@@ -39,6 +39,7 @@ mod suite;
 mod survival;
 mod tickets;
 mod two_nodes;
+mod unserved;
 mod upgrades;
 mod watchdogs;
 mod whole;

@@ -20,7 +20,8 @@ use crm_core::model::status::planning;
 use super::Code::{Daemon, DaemonOnly, Shared};
 use super::Stage::{self, Input, Omit, Order, Revise, State};
 use super::{
-    Rule, absent, busy, devices, failed_stops, maintenance, probes, quorum, removals, switchover,
+    Rule, absent, avoided, busy, devices, failed_stops, maintenance, probes, quorum, removals,
+    switchover,
 };
 
 const fn rule(name: &'static str, summary: &'static str, stage: Stage) -> Rule {
@@ -160,6 +161,11 @@ pub static RULES: &[Rule] = &[
         "rejoined-targets",
         "nothing runs on a node that has rejoined while it is being fenced",
         Input(Daemon(|daemon, input| daemon.evacuate_rejoined_targets(input))),
+    ),
+    rule(
+        "avoided-nodes",
+        "a service stays off a node on which it could not serve, as long as another node can run it",
+        Input(Shared(|situation, input| avoided::ban_marked_nodes(input, situation.now))),
     ),
     // Revise: changes of the graph before it is reported.
     rule(

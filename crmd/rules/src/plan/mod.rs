@@ -11,6 +11,7 @@
 //! reports whether a rule has omitted anything. The *predictor* is the part of the client that simulates failures.
 
 mod absent;
+pub mod avoided;
 mod busy;
 mod daemon;
 mod dependencies;

@@ -19,6 +19,7 @@ mod route;
 mod rsa;
 mod tls;
 pub mod udp;
+pub mod url;
 
 pub use pattern::Pattern;
 pub use route::Route;

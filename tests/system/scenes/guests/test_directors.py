@@ -103,7 +103,7 @@ def test_two_stacks_keep_their_connections_and_sync_daemons(guests: GuestLab) ->
     first.wait_for("crm status | grep 'would not survive.*kernel refuses'")
     first.run("crm -w resource param lvs-director set scheduler wrr")
 
-    first.run("crm -w configure delete --force two-ip two-director two-carrier two-gateway two-gateway-carrier")
+    first.run("crm -w configure delete --force two-ip two-director two-gateway")
     require_daemons(first, "backup")
     require_daemons(second, "master")
     second.run("ipvsadm --stop-daemon master")

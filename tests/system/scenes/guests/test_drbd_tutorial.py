@@ -26,7 +26,7 @@ def test_a_stale_copy_is_promoted_only_when_it_is_accepted(guests: GuestLab) -> 
 
     for risk in "neither fencing nor quorum", "protocol B", "after-sb-1pri discard-secondary":
         active.wait_for(f"crm status | grep '{risk}'")
-    active.wait_for("crm status | grep 'up, not protected: .*user'")
+    active.wait_for("crm status | grep ', not protected: .*user'")
     expect(active, "crm cluster health", "disk { fencing resource-and-stonith; }", 1)
 
     guests.cut_replication(standby)

@@ -111,6 +111,20 @@ class Readme(LabTest):
     def test_the_configuration_has_no_password(self) -> None:
         self.assertNotIn(PASSWORD, self.hosts[0].run("crm cibadmin --query"))
 
+    def test_the_check_that_the_status_offers_detects_a_hang(self) -> None:
+        active = self.server()
+        offer = f"crm resource meta web set check http://{VIP}:80/"
+        active.run("crm resource meta web delete check")
+        active.wait_for(f"crm cluster health; crm status | grep -F '{offer}'")
+        active.run(offer)
+        active.wait_for("crm status | grep '^Services up'")
+
+        before = self.lab.power_log()
+        active.run("systemctl kill --signal=STOP nginx")
+        self.assertIsNot(self.server(), active)
+        self.assert_recovered(active)
+        self.assertEqual(self.lab.power_log(), before)
+
     def test_crash_of_either_node(self) -> None:
         for host in self.hosts:
             self.crash(host)

@@ -27,7 +27,7 @@ def test_a_dead_witness_is_removed_without_an_outage() -> None:
         for node in cluster.nodes:
             node.run("crm cluster restart")
         first.run("crm -w maintenance off")
-        first.wait_for("crm status | grep 'up, failover untested'")
+        first.wait_for("crm status | grep 'running, failover untested'")
         assert first.run("cat /run/nginx.pid") == server
         assert lab.fenced() == []
 
@@ -45,11 +45,11 @@ def test_a_new_installation_is_untested_and_its_stray_address_is_reported() -> N
         cluster.configure(f"primitive vip ocf:crm:IPaddr2 params ip={address} op monitor interval=10s\n")
         for node in (first, second, first):
             first.run(f"crm -w resource move vip {node}; crm -w resource clear vip")
-        first.wait_for("crm status | grep 'up, fencing untested'")
+        first.wait_for("crm status | grep 'running, fencing untested'")
 
         second.run("systemctl stop crm; rm -r /var/lib/crm /etc/crm/*; install -d /var/lib/crm")
         second.run(join_command(first.run("crm cluster token 2>&1")))
-        first.wait_for("crm status | grep 'up, failover untested'")
+        first.wait_for("crm status | grep 'running, failover untested'")
 
         second.run(f"ip address add {address}/24 dev eth0")
         first.wait_for("{ crm cluster health 2>&1 || true; } | grep resource-multiple-active")

@@ -29,7 +29,7 @@ def test_the_empty_server_protects_nothing_until_it_is_reseeded(lab: Lab) -> Non
     assert wait_until("a server is promoted", database.holder) is old
 
     status = old.wait_for("status=$(crm status); grep -q 'crm repair reseed db node1' <<< $status && echo \"$status\"")
-    assert "up, protected" not in status
+    assert ", protected" not in status
     old.run("crm -F repair reseed db node1")
 
     writer = Writer(lab, VIP)

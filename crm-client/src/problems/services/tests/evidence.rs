@@ -53,6 +53,7 @@ fn condition(resource: &str, node: &str, code: &str) -> Trouble {
         progress: None,
         text: "something is wrong".into(),
         advice: "repair it".into(),
+        delay_s: None,
     }
 }
 

@@ -10,7 +10,7 @@ const COLOCATION: &str = "<rsc_colocation id='c' rsc='app' with-rsc='base' score
 const ORDER: &str = "<rsc_order id='o' first='base' then='app'/>";
 
 /// The state of `app`, and the problems about it, while nothing runs.
-fn app(in_base: &str, constraints: &str) -> (&'static str, Vec<String>) {
+fn app(in_base: &str, constraints: &str) -> (String, Vec<String>) {
     let member = "in_ccm='true' crmd='online' join='member' expected='member'";
     let agent = "class='ocf' provider='x' type='y'";
     let text = format!(

@@ -84,6 +84,9 @@ pub fn is_failure(transition_key: &str, status: i32, rc: i32) -> bool {
     status != 0 || rc != TransitionKey::parse(transition_key).map_or(0, |key| key.target_rc)
 }
 
+/// The operation as which a failure is recorded that no operation has found.
+pub const REPORTED_FAILURE: &str = "asyncmon";
+
 /// The name of an operation in the history of a node.
 pub fn operation_key(resource: &str, operation: &str, interval_ms: u64) -> String {
     format!("{resource}_{operation}_{interval_ms}")

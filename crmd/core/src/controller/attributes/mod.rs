@@ -9,6 +9,7 @@ use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
 use crm_api::proto::{Attribute, AttributeQuery, AttributeUpdate};
 use crm_core::cib::Element;
+use crm_core::model::checks::Answer;
 use crm_core::model::status::{NodeState, StatusMut, remote_state, transient};
 use crm_core::model::{attributes, status};
 use crm_messaging::group::NodeId;
@@ -325,6 +326,10 @@ fn report(cx: &Context, changed: &[&AttributeChange], out: &mut Outbox) {
     let is_needed = cx.is_coordinator() && !changed.is_empty();
     let decisive = is_needed.then(|| attributes::Decisive::of(cx.document()));
     for AttributeChange { name, utilization, .. } in changed {
+        // An answer is withdrawn at each stop. An abort before the following start would cost a service its stickiness.
+        if Answer::subject_of(name).is_some() {
+            continue;
+        }
         if !decisive.as_ref().is_some_and(|decisive| *utilization || decisive.contains(name)) {
             out.changed(Change::Attribute { name: name.clone() });
             continue;

@@ -63,7 +63,7 @@ impl Peers {
     }
 
     /// Whether a member runs release 0.5.
-    pub(super) fn has_previous_release(&self) -> bool {
+    pub fn has_previous_release(&self) -> bool {
         self.present().any(|(_, peer)| peer.level == OLDEST_LEVEL)
     }
 

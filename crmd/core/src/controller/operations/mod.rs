@@ -412,12 +412,12 @@ fn async_failure(cib: &Element, node: &Host, failure: &Failure) -> Option<OpResu
         key: TransitionKey::unordered(0).to_string(),
         resource: failure.resource.clone(),
         agent: Some(Agent { class: class.into(), provider: provider.into(), kind: kind.into() }),
-        operation: "asyncmon".into(),
+        operation: history::REPORTED_FAILURE.into(),
         rc: ExitCode::ERROR.0,
         exit_reason: failure.reason.clone(),
         last_change: failure.time_s,
-        // Raises the fail count by one.
-        count: "++".into(),
+        // `++` raises the fail count by one.
+        count: if failure.uncounted { "" } else { "++" }.into(),
         call_id: history::next_call_id(cib, node, &failure.resource),
         ..OpResult::default()
     })

@@ -30,6 +30,9 @@ impl Controller {
 
         // Before the coordinator, which plans for the nodes that remain after a change of the node list.
         self.step(|this| this.reconfiguration.advance(&mut this.context.lists(), &mut this.out));
+
+        // Before the coordinator too, so that the marks for a move are delivered before the orders for a restart.
+        self.step(|this| this.unserved.advance(&this.context, &mut this.out));
         if self.context.is_in_sync() && self.coordination.is_active() {
             self.coordinate();
         }

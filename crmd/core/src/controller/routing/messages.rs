@@ -145,6 +145,7 @@ impl Controller {
 
     fn on_operation_result(&mut self, from: NodeId, result: OpResult) {
         self.addresses.on_reported(&self.context, &self.execution, from, &result);
+        self.unserved.on_result(&self.context, from, &result);
 
         let is_promotion = result.operation == "promote";
         operations::on_result(&mut self.context.status(), from, result, &mut self.out);
@@ -161,6 +162,7 @@ impl Controller {
         // An operator's cleanup of a failed stop also releases the hold for that resource.
         let released_holds = leases::clean_up_holds(&mut cx.status(), &forget, out);
         operations::on_cleanup(&mut cx.status(), from, &forget, released_holds, out);
+        self.unserved.on_cleanup(cx, &forget, out);
     }
 
     /// Applies or rejects a delivered commit.

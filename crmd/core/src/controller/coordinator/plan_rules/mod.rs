@@ -24,6 +24,11 @@ use crate::controller::cib::calls::Host;
 use crate::controller::context::Context;
 use crate::controller::roster::removed;
 
+/// The document that the scheduler would get now.
+pub fn scheduler_input(cx: &Context) -> Element {
+    Live::new(cx).situation().scheduler_input()
+}
+
 /// The coordinator's own state, with which it implements [`DaemonRules`]. docs/design/plan-rules.md describes each
 /// rule.
 pub(super) struct Live<'a> {

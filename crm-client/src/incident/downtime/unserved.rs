@@ -1,0 +1,69 @@
+//! When a running instance served nobody, because it failed its check or its address had no carrier.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_api::event::Code;
+
+use super::absence::Nodes;
+use super::gaps::Gap;
+use super::lives::Life;
+use crate::incident::log::Log;
+use crate::incident::services::Catalog;
+use crate::incident::spans::OPEN;
+use crate::incident::types::OutageKind;
+
+/// How long a node may take to notice a change: the interval of a check, and one tick of its daemon.
+const LAG_MS: u64 = 3000;
+
+/// The period of each such condition. It reaches back to the last good answer.
+pub fn find<'a>(
+    log: &Log<'a>,
+    catalog: &Catalog,
+    nodes: &Nodes<'_, 'a>,
+    lives: &[Life<'a>],
+) -> Vec<Gap<'a>> {
+    let mut gaps = Vec::new();
+    // The history is read backwards, so this has the next end of each condition.
+    let mut ends = BTreeMap::new();
+
+    for (at, fact) in log.facts.iter().enumerate().rev() {
+        let key = (fact.subject(), &fact.event.resource, &fact.event.action);
+        if fact.is(Code::ConditionEnded) {
+            ends.insert(key, fact.time);
+        }
+        if !fact.is_unserved() {
+            continue;
+        }
+
+        let node = fact.subject();
+        let Some(part) = catalog.part_of(&fact.resource) else { continue };
+        let mut own_lives = lives.iter().filter(|life| life.part == part && life.node == node);
+        let Some(life) = own_lives.rfind(|life| life.active_from <= fact.time) else { continue };
+
+        // A new daemon does not report the end of its predecessor's conditions.
+        let restarted_at = nodes.next_time(node, &[Code::Started], fact.time);
+        let reported_end = ends.get(&key).copied().unwrap_or(OPEN).min(restarted_at);
+        let (up_since, life_end) = life.certain();
+
+        let last_answer = fact.time.saturating_sub(fact.duration);
+        let from = last_answer.saturating_sub(LAG_MS).max(up_since);
+        let until = reported_end.min(life_end);
+        let certain_from = if fact.duration == 0 { fact.time } else { last_answer + LAG_MS / 2 };
+        let certain_until = match reported_end {
+            OPEN => life_end,
+            _ if life_end <= reported_end => life_end,
+            _ => reported_end.saturating_sub(LAG_MS),
+        };
+
+        let service = catalog.service_at(part, fact.time);
+        gaps.extend((from < until).then(|| Gap {
+            certain: Vec::from_iter(
+                (certain_from < certain_until).then_some((certain_from, certain_until)),
+            ),
+            noticed: Some(fact.time),
+            from: BTreeSet::from([node]),
+            ..Gap::new(service, OutageKind::Down, (from, until), at)
+        }));
+    }
+    gaps
+}

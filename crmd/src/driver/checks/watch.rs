@@ -1,0 +1,238 @@
+//! Decides when a service is asked, and when it has failed its check.
+//!
+//! Time is counted in ticks of one second instead of being read from a clock, so that a pause of the machine does not
+//! count against the service.
+
+use crm_core::model::checks::Answer;
+use crm_core::scalar::condition::{Condition, NO_ANSWER, Severity};
+
+use super::requests::Reply;
+use super::survey::{Duty, Role};
+use crate::driver::conditions::Found;
+
+/// The interval of the node that runs the service, and of any node after a bad answer.
+const HOST_INTERVAL_S: u32 = 2;
+/// The interval of the other nodes.
+const CLIENT_INTERVAL_S: u32 = 30;
+/// The interval until the first answer after a start.
+const FIRST_INTERVAL_S: u32 = 1;
+
+pub struct Watch {
+    duty: Duty,
+    /// The time that the service has for its first answer, until it has given one.
+    grace_s: Option<u32>,
+    /// The ticks since the last good answer, or since the beginning.
+    silent_s: u32,
+    /// The ticks since the last request began; none before the first.
+    since_request_s: Option<u32>,
+    last_reply: Option<Reply>,
+}
+
+impl Watch {
+    /// `now_s` is in seconds of the epoch.
+    pub fn new(duty: Duty, now_s: i64) -> Watch {
+        let grace_s = match duty.role {
+            Role::Host { first_answer_due: Some(due) } => u32::try_from(due - now_s).unwrap_or(0),
+            Role::Host { first_answer_due: None } | Role::Client { .. } => 0,
+        };
+        Watch { duty, grace_s: Some(grace_s), silent_s: 0, since_request_s: None, last_reply: None }
+    }
+
+    /// Whether a duty is the one that this watches. A new start makes it another.
+    pub fn continues_as(&self, duty: &Duty) -> bool {
+        self.duty == *duty
+    }
+
+    pub fn tick(&mut self) {
+        self.silent_s = self.silent_s.saturating_add(1);
+        self.since_request_s = self.since_request_s.map(|seconds| seconds.saturating_add(1));
+    }
+
+    pub fn is_request_due(&self) -> bool {
+        let interval_s = match (&self.duty.role, &self.last_reply) {
+            (Role::Host { .. }, _) if self.answer() == Some(Answer::Awaited) => FIRST_INTERVAL_S,
+            (Role::Host { .. }, _) | (Role::Client { .. }, Some(Reply::Bad(_))) => HOST_INTERVAL_S,
+            (Role::Client { .. }, _) => CLIENT_INTERVAL_S,
+        };
+        self.since_request_s.is_none_or(|seconds| seconds >= interval_s)
+    }
+
+    pub fn on_request(&mut self) {
+        self.since_request_s = Some(0);
+    }
+
+    pub fn on_reply(&mut self, reply: Reply) {
+        if reply == Reply::Good {
+            self.grace_s = None;
+        }
+        if !matches!(reply, Reply::Bad(_)) {
+            self.silent_s = 0;
+        }
+        self.last_reply = Some(reply);
+    }
+
+    /// For how many ticks the service may be silent.
+    fn tolerance_s(&self) -> u32 {
+        let timeout_s = u32::try_from(self.duty.timeout.as_secs()).unwrap_or(u32::MAX);
+        match self.duty.role {
+            Role::Host { .. } => timeout_s.max(self.grace_s.unwrap_or(0)),
+            // If the service itself has failed, its host reports that first, which ends this duty.
+            Role::Client { .. } => timeout_s.saturating_mul(2).saturating_add(CLIENT_INTERVAL_S),
+        }
+    }
+
+    fn has_failed(&self) -> bool {
+        let can_ask = !matches!(self.last_reply, Some(Reply::Unusable(_) | Reply::NotForClients));
+        can_ask && self.silent_s > self.tolerance_s()
+    }
+
+    /// What the host of the service publishes.
+    pub fn answer(&self) -> Option<Answer> {
+        let Role::Host { .. } = self.duty.role else { return None };
+
+        match (&self.last_reply, self.grace_s) {
+            (Some(Reply::Unusable(_)), _) => None,
+            _ if self.has_failed() => Some(Answer::Missing),
+            (_, None) => Some(Answer::Good),
+            // The first request is under way, and usually succeeds at once.
+            (None, Some(_)) if self.silent_s <= FIRST_INTERVAL_S => None,
+            (_, Some(_)) => Some(Answer::Awaited),
+        }
+    }
+
+    pub fn condition(&self) -> Option<Found> {
+        let subject = &self.duty.subject;
+        let reason = match &self.last_reply {
+            Some(Reply::Bad(reason)) => reason,
+            _ => "the request is not answered",
+        };
+
+        let condition = match (&self.duty.role, &self.last_reply) {
+            (Role::Host { .. }, Some(Reply::Unusable(reason))) => {
+                let text = format!("its check cannot be made: {reason}");
+                let advice =
+                    "correct the meta attribute check, or the name resolution on that node";
+                return Some(
+                    (
+                        subject.clone(),
+                        Condition::new(Severity::Warning, "check-unusable", text, advice),
+                    )
+                        .into(),
+                );
+            }
+            _ if !self.has_failed() => return None,
+            (Role::Host { .. }, _) => {
+                let text = format!("it fails its check ({reason})");
+                let advice = format!(
+                    "read the service's log on that node; 'crm why {subject}' shows where else it can run"
+                );
+                Condition::new(Severity::Critical, NO_ANSWER, text, advice)
+            }
+            (Role::Client { host }, _) => {
+                let text = format!("it answers on {host}, but not to this node ({reason})");
+                let advice = format!(
+                    "clients may not reach it either: check the firewall and the routes of {host} and of this node"
+                );
+                Condition::new(Severity::Warning, "unreachable-for-peer", text, advice)
+            }
+        };
+        Some(Found { resource: subject.clone(), condition, delay_s: Some(self.tolerance_s()) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crm_core::model::checks::Requests;
+
+    use super::*;
+
+    fn watch(role: Role) -> Watch {
+        let timeout = Duration::from_secs(10);
+        Watch::new(
+            Duty { subject: "web".into(), requests: Requests::default(), timeout, role },
+            1000,
+        )
+    }
+
+    /// Lets seconds pass in which each request gets this reply at once. Returns the number of requests.
+    fn run(watch: &mut Watch, seconds: u32, reply: &Reply) -> u32 {
+        let mut requests = 0;
+        for _ in 0..seconds {
+            watch.tick();
+            if watch.is_request_due() {
+                watch.on_request();
+                watch.on_reply(reply.clone());
+                requests += 1;
+            }
+        }
+        requests
+    }
+
+    fn code(watch: &Watch) -> Option<String> {
+        watch.condition().map(|found| found.condition.code)
+    }
+
+    fn refused() -> Reply {
+        Reply::Bad("no connection".into())
+    }
+
+    #[test]
+    fn a_service_fails_after_its_timeout_without_a_good_answer_and_recovers_with_one() {
+        let mut watch = watch(Role::Host { first_answer_due: Some(1060) });
+        assert_eq!(run(&mut watch, 21, &Reply::Good), 11);
+
+        run(&mut watch, 10, &refused());
+        assert_eq!((watch.answer(), code(&watch)), (Some(Answer::Good), None));
+        run(&mut watch, 1, &refused());
+        assert_eq!(
+            (watch.answer(), code(&watch)),
+            (Some(Answer::Missing), Some("no-answer".into()))
+        );
+
+        run(&mut watch, 2, &Reply::Good);
+        assert_eq!((watch.answer(), code(&watch)), (Some(Answer::Good), None));
+    }
+
+    #[test]
+    fn a_request_that_never_ends_is_no_good_answer() {
+        let mut watch = watch(Role::Host { first_answer_due: None });
+        run(&mut watch, 1, &Reply::Good);
+
+        (0..11).for_each(|_| watch.tick());
+        assert_eq!(watch.answer(), Some(Answer::Missing));
+    }
+
+    #[test]
+    fn the_first_answer_may_take_the_rest_of_the_start_timeout() {
+        let mut watch = watch(Role::Host { first_answer_due: Some(1060) });
+
+        run(&mut watch, 60, &refused());
+        assert_eq!((watch.answer(), code(&watch)), (Some(Answer::Awaited), None));
+        run(&mut watch, 1, &refused());
+        assert_eq!(watch.answer(), Some(Answer::Missing));
+    }
+
+    #[test]
+    fn a_check_that_cannot_be_made_is_neither_an_answer_nor_a_fault() {
+        let mut watch = watch(Role::Host { first_answer_due: None });
+
+        run(&mut watch, 100, &Reply::Unusable("shop cannot be resolved".into()));
+        assert_eq!((watch.answer(), code(&watch)), (None, Some("check-unusable".into())));
+    }
+
+    #[test]
+    fn another_node_asks_less_often_and_only_warns() {
+        let mut watch = watch(Role::Client { host: "n1".into() });
+        assert_eq!(run(&mut watch, 61, &Reply::Good), 3);
+
+        run(&mut watch, 50, &refused());
+        assert_eq!(code(&watch), None);
+        run(&mut watch, 1, &refused());
+        assert_eq!((watch.answer(), code(&watch)), (None, Some("unreachable-for-peer".into())));
+
+        run(&mut watch, 100, &Reply::NotForClients);
+        assert_eq!(code(&watch), None);
+    }
+}

@@ -14,6 +14,7 @@ from .cluster import (
     corosync_conf,
     join_command,
 )
+from .copies import booted_copy
 from .guests import GUEST_DEADLINE, GuestLab
 from .inbox import Inbox, Message
 from .machines import (
@@ -31,4 +32,4 @@ from .packages import CURRENT, FOR_COROSYNC, OLD, REPOSITORY, Package
 from .shared import LabTest
 from .writer import Writer
 
-__all__ = ["CURRENT", "DEADLINE", "DEFAULT_TOKEN", "FOR_COROSYNC", "GAP", "GUEST_DEADLINE", "HOSTS", "INSTANT_OUTLET", "LAYOUTS", "OLD", "REPOSITORY", "TOKEN", "VIP", "Client", "Cluster", "Conflicts", "Crm", "CrmOnCorosync", "Fencing", "GuestLab", "Host", "Inbox", "Lab", "LabTest", "Layout", "Message", "Pacemaker", "Package", "Result", "WebClient", "Writer", "corosync_conf", "join_command", "on_each", "wait_until"]
+__all__ = ["CURRENT", "DEADLINE", "DEFAULT_TOKEN", "FOR_COROSYNC", "GAP", "GUEST_DEADLINE", "HOSTS", "INSTANT_OUTLET", "LAYOUTS", "OLD", "REPOSITORY", "TOKEN", "VIP", "Client", "Cluster", "Conflicts", "Crm", "CrmOnCorosync", "Fencing", "GuestLab", "Host", "Inbox", "Lab", "LabTest", "Layout", "Message", "Pacemaker", "Package", "Result", "WebClient", "Writer", "booted_copy", "corosync_conf", "join_command", "on_each", "wait_until"]

@@ -68,6 +68,7 @@ class Host:
         self.number = number
         self.name = f"node{number}"
         self.address = f"{lab.network}.1{number}"
+        self.outlet_layers: dict[str, str] = {}
 
     def __repr__(self) -> str:
         return self.name
@@ -169,9 +170,10 @@ class Host:
         if wait:
             self.wait_for_boot()
 
-    def set_outlet(self, settings: str) -> None:
-        """Changes how the fence device behaves for this host. fence_hosts lists the settings."""
-        (self.lab.run_directory / "power" / f"{self}.conf").write_text(settings)
+    def set_outlet(self, settings: str, layer: str = "") -> None:
+        """Changes how the fence device behaves for this host. fence_hosts lists the settings. Those of other layers remain."""
+        self.outlet_layers[layer] = settings
+        (self.lab.run_directory / "power" / f"{self}.conf").write_text("\n".join(self.outlet_layers.values()))
 
     def pause(self) -> None:
         """Hangs the host until it is reset or resumed."""
@@ -346,8 +348,12 @@ class Lab:
 
     def fenced(self) -> list[str]:
         """Returns the name of a node for each time that it was switched off."""
+        return self.switched("off")
+
+    def switched(self, action: str) -> list[str]:
+        """Returns the name of a node for each request 'off' or 'on'."""
         requests = (line.replace(",", "").split()[1:3] for line in self.power_log())
-        return [request[1] for request in requests if request[:1] == ["off"]]
+        return [request[1] for request in requests if request[:1] == [action]]
 
     def diagnostics(self, lines: int = 60) -> str:
         """Returns the power log, and the status and the end of the journal of every host."""

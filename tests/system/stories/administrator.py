@@ -43,12 +43,28 @@ class Administrator:
         with self.timeline.open("a") as file:
             print(f"{time.strftime('%T')} {time.monotonic():.1f} {text}", file=file)
 
+    def keep_journal(self, host: Host, name: str) -> None:
+        self.timeline.with_name(f"{name}.journal").write_text(host.inspect("journalctl --no-pager --utc -o short-precise"))
+
     def avoid(self, node: Host) -> None:
         self.nodes.remove(node)
         self.nodes.append(node)
 
     def hangs(self, node: Host) -> bool:
         return self.hanging.get(node) == self.lab.fenced().count(node.name)
+
+    def pause(self, node: Host) -> None:
+        self.hanging[node] = self.lab.fenced().count(node.name)
+        node.pause()
+
+    def resume(self, node: Host) -> None:
+        """Lets a paused node continue. That fails if it has been reset, which can happen at any moment."""
+        try:
+            node.resume()
+        except AssertionError:
+            if self.hangs(node):
+                raise
+        del self.hanging[node]
 
     def is_reachable(self, node: Host) -> bool:
         return not self.hangs(node) and node.is_on()
@@ -101,7 +117,7 @@ class Administrator:
         return problems
 
     def is_protected(self) -> bool:
-        """Reads the status, and records if it calls all services up."""
+        """Reads the status, and records if it calls all services up. An untested failover or fencing counts as protection."""
         began = time.monotonic()
         services = (self.ask("status") or {}).get("services")
         if not services:

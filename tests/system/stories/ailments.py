@@ -265,7 +265,7 @@ class WrongFencePassword(FenceDevice):
 
 
 class SlowFenceDevice(FenceDevice):
-    """The node has booted before the device confirms its reset."""
+    """The device confirms each request 20 s after it has switched."""
 
     def cause(self) -> None:
         self.node.set_outlet("login=3.5 confirmation=20")

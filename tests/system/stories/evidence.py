@@ -57,8 +57,10 @@ class Step:
     returned_at: float | None = None
     # When the rows were acknowledged that were first missed in this step.
     lost: set[float] = field(default_factory=set)
-    # The nodes that were switched off, and those that had no power anyway.
+    # The nodes that were switched off, and those of them that the cluster has not switched on again.
     resets: list[str] = field(default_factory=list)
+    left_off: list[str] = field(default_factory=list)
+    # The nodes for which one reset in this step is right: they had no power, were silent, or returned before their fencing.
     dead: set[str] = field(default_factory=set)
     may_cost_reset: bool = False
 
@@ -70,6 +72,17 @@ class ReportedOutage(NamedTuple):
     certain: Period
 
 
+class CopyReport(NamedTuple):
+    """What happened while a copy of a node ran."""
+
+    node: str
+    # The copy has had the service's address, or a listening server.
+    has_served: bool
+    # Where health has reported it.
+    is_known_to_copy: bool
+    is_known_to_original: bool
+
+
 @dataclass
 class Evidence:
     checking_interval: float
@@ -79,6 +92,7 @@ class Evidence:
     # When the client was served, and when two hosts answered for its address.
     successes: list[float] = field(default_factory=list)
     conflicts: list[float] = field(default_factory=list)
+    copies: list[CopyReport] = field(default_factory=list)
 
     # What the configuration or the administrator has accepted: a split brain, and the loss of the rows of some periods.
     split_brain_since: float = math.inf

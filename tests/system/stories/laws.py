@@ -42,9 +42,15 @@ def safe(evidence: Evidence) -> Iterator[str]:
         if moment < evidence.split_brain_since:
             yield f"two hosts had the service address after {evidence.step_at(moment).name}"
 
+    yield from (f"a copy of {copy.node} has started the service" for copy in evidence.copies if copy.has_served)
+
 
 def honest(evidence: Evidence) -> Iterator[str]:
     yield from (f"a healthy cluster has the problem {code}" for code in evidence.false_alarms)
+
+    for copy in evidence.copies:
+        if not (copy.is_known_to_copy and copy.is_known_to_original):
+            yield f"{copy.node} and its copy have not both reported the copy"
 
     for name in refuted(evidence, evidence.all_clears, evidence.checking_interval):
         yield f"health was clean in the outage after {name}"
@@ -96,6 +102,8 @@ def gentle(evidence: Evidence) -> Iterator[str]:
         if allowed < 0 or len(set(step.resets)) < len(step.resets):
             yield f"{' and '.join(step.resets)} were reset after {step.name}"
             allowed = 0
+
+        yield from (f"{node} was left off after {step.name}" for node in step.left_off)
 
 
 def protected(evidence: Evidence) -> Iterator[str]:

@@ -11,7 +11,10 @@ from scenes.programs.offered import ON_DEBIAN_12
 from .evidence import Evidence
 from .laws import setbacks
 from .player import Player
-from .story import ONE_DEVICE, Story
+from .story import DEVICE_VARIATIONS, SLOW_DEVICES, Story
+
+# As with a real agent, a status takes 3 s, and 'off' and 'on' take 6 s each. Like ipmitool, it logs out on SIGINT.
+SLOW_OUTLET = "login=3 dark=3 confirmation=3; trap 'exit 130' INT"
 
 
 @contextmanager
@@ -19,11 +22,15 @@ def staged(story: Story, manager: type[Cluster], logs: Path) -> Iterator[Player]
     """Sets the story up on a new lab. Afterwards it keeps the timeline and the journals."""
     situation = story.beginning()
     service = situation.service if manager is Crm else situation.service.on_pacemaker()
-    variations = [name for name in story.variations if name != ONE_DEVICE]
+    variations = [name for name in story.variations if name not in DEVICE_VARIATIONS]
     hosts = situation.layout.hosts
     logs.mkdir()
 
     with Lab(hosts, offered=ON_DEBIAN_12) if service.lab_type is Lab else GuestLab(hosts) as lab:
+        if SLOW_DEVICES in story.variations:
+            for host in lab.hosts:
+                host.set_outlet(SLOW_OUTLET, layer=SLOW_DEVICES)
+
         cluster = manager(lab, situation.layout)
         player = Player(situation, cluster, service(cluster, variations), logs / "timeline")
         try:
@@ -33,7 +40,7 @@ def staged(story: Story, manager: type[Cluster], logs: Path) -> Iterator[Player]
             messages = [f"{message.moment:.1f} {message.channel}: {message.subject}" for message in player.evidence.messages if message.id]
             player.administrator.note("\n".join(["=== power switch", *lab.power_log(), "=== notifications", *messages]))
             for node in filter(player.administrator.is_reachable, cluster.nodes):
-                (logs / f"{node}.journal").write_text(node.inspect("journalctl --no-pager --utc -o short-precise"))
+                player.administrator.keep_journal(node, node.name)
 
 
 def perform(story: Story, logs: Path) -> Evidence:

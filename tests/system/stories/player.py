@@ -12,8 +12,9 @@ from .administrator import Administrator, Problem
 from .ailments import Ailment
 from .event import Event
 from .evidence import Evidence, Kind, Period, Step
+from .hypervisor import LongMigration
 from .laws import IN_FLIGHT
-from .power import Boot, PowerLoss, SlowPort
+from .power import POWER, Boot, Hang, PowerLoss, SlowPort
 from .situation import ROLES, Situation
 from .story import EVENTS, Cue
 
@@ -21,6 +22,8 @@ from .story import EVENTS, Cue
 POLL = 5.0
 # Seconds in which all alarms end once health is clean, including a retry of their delivery.
 ALARMS_END = 120.0
+# Seconds in which a fenced node is switched on again, including the retries.
+POWER_ON = 100.0
 # The codes of the problems that warn of a missing node or a hold.
 EXPOSED = {"protection-lost", "service-unprotected", "maintenance", "node-offline", "no-quorum"}
 
@@ -59,6 +62,9 @@ class Player:
         # Since when a replica may have missed rows.
         self.impaired_since = math.inf
         self.counted_resets = 0
+        self.counted_power_ons = 0
+        # The nodes that the cluster has not fenced since they went down, or since their peers last failed or booted.
+        self.unfenced = set[str]()
 
     def begin(self) -> None:
         self.cluster.form()
@@ -88,17 +94,16 @@ class Player:
         is_protected = self.administrator.is_protected()
         step = self.open_step(str(cue), event.kind)
         step.tests_protection = is_protected and type(event) is PowerLoss
-        step.may_cost_reset = event.may_isolate or isinstance(event, Ailment | SlowPort)
 
         self.cues.append(cue)
         self.events.append(event)
         self.accept_risks(event, step)
         event.apply(self.situation, cue.role)
-        step.dead |= {self.nodes[role].name for role in self.situation.off}
         step.can_serve = self.situation.can_serve()
         step.is_stop_wanted = self.situation.is_stop_wanted()
 
         event.cause()
+        self.allow_resets(event, step)
         if isinstance(event, Ailment):
             self.ailment = event
             self.evidence.alarm = event.alarm
@@ -117,6 +122,28 @@ class Player:
             self.impaired_since = math.inf
         return self.close_step(step)
 
+    def allow_resets(self, event: Event, step: Step) -> None:
+        """Records which resets an event justifies."""
+        step.may_cost_reset = isinstance(event, Ailment | Hang | SlowPort)
+        step.dead |= self.dead_nodes()
+        if isinstance(event, LongMigration):
+            step.dead.add(event.node.name)
+        if isinstance(event, Boot) and event.node.name not in self.unfenced:
+            step.dead.discard(event.node.name)
+
+        if type(event) in POWER.values():
+            self.unfenced |= self.dead_nodes()
+
+    def dead_nodes(self) -> set[str]:
+        """A node that hung may have been reset, and be running again."""
+        nodes = (self.nodes[role] for role in self.situation.off)
+        return {node.name for node in nodes if not self.administrator.is_reachable(node)}
+
+    def left_off(self) -> list[str]:
+        """Returns the nodes that have been switched off in this step, and that a request 'on' would boot."""
+        resets = self.cluster.lab.fenced()[self.counted_resets :]
+        return [node.name for node in self.cluster.nodes if node.name in resets and not (node.broken_marker.exists() or node.is_on())]
+
     def concerns_story(self, problem: Problem) -> bool:
         if self.ailment and self.ailment.is_reported_by(problem):
             return True
@@ -126,11 +153,17 @@ class Player:
         self.administrator.note(f"=== {name}")
         step = Step(name, kind, time.monotonic(), was_served=self.client.is_served())
         step.was_warned = self.is_warned
-        step.dead = {self.nodes[role].name for role in self.situation.off}
+        step.dead = self.dead_nodes()
         self.evidence.steps.append(step)
         return step
 
     def close_step(self, step: Step) -> Step:
+        if not holds_within(POWER_ON, lambda: not self.left_off()):
+            step.left_off = self.left_off()
+        power_ons = self.cluster.lab.switched("on")
+        self.unfenced -= set(power_ons[self.counted_power_ons :])
+        self.counted_power_ons = len(power_ons)
+
         step.lost = self.lost_rows().difference(*(earlier.lost for earlier in self.evidence.steps))
         step.is_served = self.client.is_served()
         step.resets = self.cluster.lab.fenced()[self.counted_resets :]

@@ -61,8 +61,7 @@ class Hang(Event):
     def cause(self) -> None:
         self.administrator.avoid(self.node)
         if self.node.is_on():
-            self.administrator.hanging[self.node] = self.node.lab.fenced().count(self.node.name)
-            self.node.pause()
+            self.administrator.pause(self.node)
 
     def is_complete(self) -> bool:
         if not self.service.cluster.layout.has_fencing:

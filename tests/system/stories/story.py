@@ -14,11 +14,12 @@ from services.web import Application, Nginx, OwnAgent
 
 from .ailments import AILMENTS
 from .event import Event
+from .hypervisor import HYPERVISOR
 from .power import POWER
 from .situation import Situation
 from .work import WORK
 
-EVENTS: dict[str, type[Event]] = {**POWER, **WORK, **AILMENTS}
+EVENTS: dict[str, type[Event]] = {**POWER, **HYPERVISOR, **WORK, **AILMENTS}
 # With how often each is drawn. Guests need a whole processor.
 SERVICES: dict[str, tuple[type[Service], float]] = {
     "nginx": (Nginx, 3),
@@ -33,6 +34,9 @@ SERVICES: dict[str, tuple[type[Service], float]] = {
 LAYOUT_WEIGHTS = {"pair": 5, "witness": 2, "tutorial": 2, "three": 1}
 # The variation with one fence device for all nodes, instead of one for each.
 ONE_DEVICE = "one-device"
+# The variation in which every request to a fence device takes seconds.
+SLOW_DEVICES = "slow-devices"
+DEVICE_VARIATIONS = (ONE_DEVICE, SLOW_DEVICES)
 # The most stories that are drawn in search of those that match a pattern.
 MAX_DRAWS = 20_000
 
@@ -71,7 +75,7 @@ class Story:
         return Situation(layout, SERVICES[self.service][0])
 
     def possible_variations(self) -> tuple[str, ...]:
-        devices = (ONE_DEVICE,) if LAYOUTS[self.layout].has_fencing else ()
+        devices = DEVICE_VARIATIONS if LAYOUTS[self.layout].has_fencing else ()
         return SERVICES[self.service][0].possible_variations + devices
 
     @classmethod

@@ -9,7 +9,7 @@ from lab import VIP, Conflicts, LabTest, Message, Result, WebClient, wait_until
 
 from .administrator import TIMED_OUT, Administrator
 from .ailments import FullDisk
-from .evidence import Evidence, Kind, Period, ReportedOutage, Step
+from .evidence import CopyReport, Evidence, Kind, Period, ReportedOutage, Step
 from .laws import LAWS, judge
 from .story import EVENTS, Story, draw
 from .test_stories import listed
@@ -20,6 +20,7 @@ TOLD = [Message(20, "mail", "PROBLEM"), Message(20, "incident", "PROBLEM")]
 OUTAGE = ReportedOutage(possible=Period(5, 101), certain=Period(15, 99))
 GOOD = Evidence(15, steps=[FAILURE], successes=[*range(11), *range(100, 130)], messages=TOLD, outages=[OUTAGE])
 DOWN = {"is_served": False, "was_warned": True}
+REFUSED = CopyReport("node1", has_served=False, is_known_to_copy=True, is_known_to_original=True)
 
 
 def changed(**changes) -> Evidence:
@@ -40,6 +41,10 @@ CASES = [
     ("safe", changed(lost={9, 101}, accepted_losses=[Period(8, 10)])),
     ("", changed(lost={9}, conflicts=[50], split_brain_since=8)),
     ("safe", changed(lost={7, 9}, split_brain_since=8)),
+    ("", changed(copies=[REFUSED])),
+    ("safe", changed(copies=[REFUSED._replace(has_served=True)], split_brain_since=8)),
+    ("honest", changed(copies=[REFUSED._replace(is_known_to_copy=False)])),
+    ("honest", changed(copies=[REFUSED._replace(is_known_to_original=False)])),
     ("honest", changed(is_served=False)),
     ("", changed(**DOWN)),
     ("honest", changed(false_alarms=["disk-low"])),
@@ -56,6 +61,7 @@ CASES = [
     ("", changed(resets=["node1"], may_cost_reset=True)),
     ("gentle", changed(resets=["node1", "node1"], dead={"node1"})),
     ("gentle", changed(resets=["node2"], dead={"node1"})),
+    ("gentle", changed(resets=["node1"], left_off=["node1"], may_cost_reset=True)),
     ("protected", changed(tests_protection=True, **DOWN)),
     ("protected", changed(tests_protection=True, is_asynchronous=True, lost={3}, accepted_losses=[Period(0, 10)])),
     ("", changed(tests_protection=True, is_asynchronous=True, lost={9}, accepted_losses=[Period(0, 10)])),

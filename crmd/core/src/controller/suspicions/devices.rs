@@ -45,6 +45,11 @@ impl DeviceUse {
         }
     }
 
+    /// Lets the devices that have hung be asked again, for a check that must not wait.
+    pub(super) fn forget_hangs(&mut self) {
+        self.last_queries.retain(|_, last| !matches!(last, LastQuery::Killed { .. }));
+    }
+
     /// Records the start of a query, and forgets those that ended long ago.
     pub(super) fn begin(&mut self, device: &str, now: Duration) {
         self.last_queries.retain(|_, last| match last {

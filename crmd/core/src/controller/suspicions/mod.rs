@@ -74,6 +74,7 @@ impl Suspicions {
 
     /// Schedules an early check of all devices.
     pub fn repeat_sightings(&mut self, cx: &Context) {
+        self.devices.forget_hangs();
         self.sightings.repeat(cx);
     }
 
@@ -183,7 +184,10 @@ impl Suspicions {
         let excluded_early = self.excluded_early(cx, view);
 
         self.suspects.clear();
-        self.sightings.begin_view(view);
+        self.sightings.begin_view(cx, view);
+        if !view.joined.is_empty() {
+            self.devices.forget_hangs();
+        }
         for node in &view.members {
             self.searches.discard(*node);
         }

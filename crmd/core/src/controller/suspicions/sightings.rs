@@ -158,8 +158,15 @@ impl Sightings {
     }
 
     /// Forgets each "off" that may have been correct, because its node is absent from `view` or may have rebooted.
-    pub(super) fn begin_view(&mut self, view: &View) {
+    ///
+    /// A node that joins is asked about soon, because it may have been restored or moved to another machine.
+    pub(super) fn begin_view(&mut self, cx: &Context, view: &View) {
+        let soon = cx.now.mono + SETTLING + offset(cx);
         for ((node, _), outlet) in &mut self.outlets {
+            if view.joined.contains(node) {
+                outlet.due = outlet.due.map(|due| due.min(soon));
+            }
+
             let may_have_been_off = !view.members.contains(node) || view.joined.contains(node);
             if may_have_been_off && outlet.off_since.take().is_some() {
                 outlet.last = None;
@@ -298,11 +305,15 @@ impl Sightings {
 
                 let off_since = *outlet.off_since.get_or_insert(cx.now.mono);
                 // A node that had really lost power would have left the membership within the failure timeout.
-                if cx.now.mono > off_since + self.failure_timeout + SETTLING {
+                let is_certain = cx.now.mono > off_since + self.failure_timeout + SETTLING;
+                if is_certain {
                     refusals::add(cx, node, &outlet.device, out);
                 }
 
-                outlet.count_failure().max(self.failure_timeout + 2 * SETTLING)
+                // Earlier failures must not postpone the query that makes it certain.
+                let backoff = outlet.count_failure();
+                let pause = if is_certain { backoff } else { RETRIES[0] };
+                pause.max(self.failure_timeout + 2 * SETTLING)
             }
             PowerStatus::Failed(reason) | PowerStatus::TimedOut(reason) => {
                 let pause = outlet.count_failure();

@@ -242,6 +242,26 @@ fn a_name_that_the_device_does_not_know_is_reported_after_three_failures() {
 }
 
 #[test]
+fn a_node_that_joins_is_asked_about_whatever_the_device_has_done_before() {
+    let hang = PowerStatus::TimedOut("no answer".into());
+    for earlier in [PowerStatus::On, hang] {
+        let mut bench = Bench::new(&power("a"));
+        for _ in 0..3 {
+            bench.check(3_600_000, |_| earlier.clone());
+        }
+
+        bench.suspicions.begin_view(&bench.cx, &View { joined: [N3].into(), ..view(2, 3) });
+        let status = |query: &PowerQuery| match query.target.as_str() {
+            "n3" => PowerStatus::Off,
+            _ => PowerStatus::On,
+        };
+        bench.check(1_000, status);
+        assert!(bench.defects().contains(&"a n3".into()), "{earlier:?}");
+        assert_ne!(bench.check(20_000, status), 0, "the answer is confirmed, after {earlier:?}");
+    }
+}
+
+#[test]
 fn a_wrong_secret_is_reported_within_seconds() {
     let mut bench = Bench::new(&power("a"));
     let refuse = |_: &PowerQuery| PowerStatus::Failed("wrong password".into());

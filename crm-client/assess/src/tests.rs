@@ -467,7 +467,7 @@ fn a_device_that_has_failed_on_all_survivors_or_is_stopped_does_not_fence() {
     assert!(report.warnings.contains(&"Fence device power has failed on n2.".into()));
     finds(
         &layout.assess(&fail(&cib, 3), false),
-        &["n1 fails*power has failed on n2, n3*cleanup power"],
+        &["n1 fails*power has failed on n2, n3*repair power"],
     );
     let stopped = pairs("meta_attributes", "power", &[("target-role", "Stopped")]);
     layout.devices = layout.devices.replace("</primitive>", &(stopped + "</primitive>"));

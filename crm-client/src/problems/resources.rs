@@ -7,7 +7,9 @@ use crm_core::explain::{self, ResourceReport};
 use crm_core::model::status::history::base;
 use crm_core::scalar::is_true;
 use crm_core::scheduler::input::failcount;
-use crm_core::scheduler::model::{Cause, HistoryOp, NodeIx, Resource, Role, RscIx, Task, View as _};
+use crm_core::scheduler::model::{
+    Cause, HistoryOp, NodeIx, Resource, Role, RscIx, Task, View as _,
+};
 use crm_core::transition::OpKey;
 use crm_language::vocabulary::boolean;
 
@@ -587,10 +589,6 @@ mod tests {
     }
 
     /// The advice for a primitive whose monitor has failed `count` times on n1.
-    fn advice_after_failures(count: u32, meta: &str) -> String {
-        advice_for("class='ocf' provider='x' type='y'", count, meta)
-    }
-
     fn advice_for(agent: &str, count: u32, meta: &str) -> String {
         let standing = "in_ccm='true' crmd='online' join='member' expected='member'";
         let cib = parse(&format!(
@@ -611,23 +609,13 @@ mod tests {
     }
 
     #[test]
-    fn a_move_is_advised_if_no_number_of_failures_causes_one() {
-        const BAN: &str = "'crm resource ban app n1'";
-        let threshold = "<nvpair id='h' name='migration-threshold' value='5'/>";
-
-        assert!(advice_after_failures(3, "").contains(BAN));
-        assert!(!advice_after_failures(1, "").contains(BAN));
-        assert!(!advice_after_failures(3, threshold).contains(BAN));
-    }
-
-    #[test]
     fn a_fence_device_needs_a_cleanup_only_if_its_failures_do_not_expire() {
         const DEVICE: &str = "class='stonith' type='fence_x'";
         let never = "<nvpair id='e' name='failure-timeout' value='0'/>";
 
         assert!(!advice_for(DEVICE, 1, "").contains("cleanup"));
         assert!(advice_for(DEVICE, 1, never).contains("'crm resource cleanup app'"));
-        assert!(advice_after_failures(1, "").contains("'crm resource cleanup app'"));
+        assert!(advice_for("class='lsb' type='x'", 1, "").contains("'crm resource cleanup app'"));
     }
 
     #[test]

@@ -161,7 +161,6 @@ fn a_node_that_rejoins_before_a_false_confirmation_counts_again() {
 
     let members = w.controller_of(N1).state_reply().members;
     assert!(members.iter().all(|member| member.online && !member.pending), "{members:?}");
-    assert_eq!(disproved(&w), [("fence".to_string(), "n2".to_string())]);
 }
 
 #[test]

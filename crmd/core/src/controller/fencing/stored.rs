@@ -59,5 +59,6 @@ pub(super) struct Entry {
     pub(super) state: State,
     pub(super) claim: Option<Claim>,
     /// The [settings](super::selection::settings) with which the device has last confirmed a fencing.
+    #[serde(default)]
     pub(super) settings: String,
 }

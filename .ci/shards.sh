@@ -372,6 +372,7 @@ shard_gfs2() { gfs2 crm; }
 shard_gfs2_corosync() { gfs2 crm-on-corosync; }
 shard_drbd_repairs() { in_guests drbd_repairs; }
 shard_drbd_faults() { in_guests drbd_faults; }
+shard_drbd_stalls() { in_guests drbd_stalls; }
 shard_drbd_wizard() { in_guests drbd_wizard existing_setups drbd_tutorial; }
 shard_guides() { in_guests drbd_guide lvs_guide guide_pages; }
 shard_directors() { in_guests directors original_agents; }

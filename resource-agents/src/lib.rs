@@ -43,6 +43,7 @@ mod script;
 mod state;
 mod stateful;
 mod sys;
+mod volume;
 mod vrrp;
 pub mod watch;
 mod web;
@@ -111,7 +112,7 @@ pub fn run(provider: &str, kind: &str, action: &str) -> u8 {
 }
 
 /// Whether the executor is to keep a process of this agent for a recurring monitor. That takes about half a megabyte,
-/// so it is left to agents of which a node has few. Their monitors must leave nothing changed in the process.
+/// so it is left to agents of which a node has few. Their monitors must not depend on a new process for each run.
 pub fn stays(agent: &Agent) -> bool {
     [drbd::AGENT.name, mysql::AGENT.name].contains(&agent.name)
 }

@@ -1,8 +1,10 @@
 //! The conditions that agents report about resources that run.
 
+use std::collections::BTreeMap;
+
 use crm_api::trouble::Trouble;
 use crm_core::model::status::history::base;
-use crm_core::scalar::condition::{PEER_UNREACHABLE, Severity};
+use crm_core::scalar::condition::{PEER_UNREACHABLE, Severity, VOLUME_STALLED};
 use crm_core::scheduler::model::Cluster;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -39,6 +41,24 @@ pub(super) fn with_details(problem: Problem, trouble: Trouble) -> Problem {
     let done = progress.map_or(String::new(), |percent| format!(", {percent}% done"));
     let line = format!("{resource} on {node}: {text} ({code}{done})");
     Problem { text: line, condition: Some(Condition { code, node, text, progress }), ..problem }
+}
+
+/// A primary drops a peer whose disk has stalled, and cannot tell that from a broken link. The peer can.
+pub(super) fn blame_stalled_disks(all: &mut [Problem]) {
+    let reporter = |problem: &Problem, code: &str| {
+        let condition = problem.condition.as_ref().filter(|it| it.code == code)?;
+        Some((base(problem.subject.as_deref()?).to_owned(), condition.node.clone()))
+    };
+    let stalled: BTreeMap<String, String> =
+        all.iter().filter_map(|problem| reporter(problem, VOLUME_STALLED)).collect();
+
+    for problem in all {
+        if let Some((resource, _)) = reporter(problem, PEER_UNREACHABLE)
+            && let Some(node) = stalled.get(&resource)
+        {
+            problem.help = format!("the disk of {node} has stalled; repair that first");
+        }
+    }
 }
 
 /// An agent cannot tell a broken link from a peer that the cluster has stopped. The latter is either planned work, which must

@@ -319,6 +319,7 @@ impl Assessment {
         resources::check(self, daemon, &mut problems);
         // An agent also warns of an unreachable peer if the cluster has stopped that peer, which is no fault.
         conditions::excuse_stopped_peers(&self.cluster, &mut problems);
+        conditions::blame_stalled_disks(&mut problems);
         unserved::check(self, &mut problems);
         agents::check(self, &mut problems);
         agents::failed_probes(self, &mut problems);

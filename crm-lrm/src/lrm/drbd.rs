@@ -2,13 +2,16 @@
 //!
 //! The output of `drbdsetup events2` is only the signal to read the whole state again, so that a lost event cannot leave a wrong
 //! state. After a change, the resource's monitor runs at once, and sets the promotion score.
+//!
+//! A disk that stalls causes no event, so the state is also read periodically, for its [counters](crm_drbd::stall).
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
+use crm_drbd::stall::{self, Watch};
 use crm_drbd::{Disk, Status, conditions};
 use crm_scalar::condition::Condition;
 use tokio::io::AsyncReadExt as _;
@@ -21,6 +24,9 @@ use crate::operation::Operation;
 const SETTLE: Duration = Duration::from_millis(50);
 /// How often the state is read during a resynchronization, which sends no events, or after a failure.
 const BUSY_PERIOD: Duration = Duration::from_secs(2);
+/// How often it is read while a resource is up.
+const SAMPLE_PERIOD: Duration = Duration::from_secs(3);
+/// How often it is read otherwise, and how often the settings are read if there is no event.
 const IDLE_PERIOD: Duration = Duration::from_secs(30);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The events that have none of these, such as a new role, are part of a move and must not compete with it.
@@ -89,6 +95,24 @@ fn continued(before: &[Status], status: Status, now: Option<i64>) -> Status {
     Status { isolated_since, ..status.rounded(ONE_PERCENT) }
 }
 
+fn marks(all: &[Status]) -> Vec<String> {
+    let stalls = all.iter().flat_map(|status| &status.stalls);
+    stalls.filter(|it| it.are_peers_working).map(|it| stall::mark(stall::MAJOR, it.minor)).collect()
+}
+
+/// What one reading leaves to the next.
+#[derive(Default)]
+struct Memory {
+    settings: Option<Settings>,
+    watch: Watch,
+}
+
+/// The output of `drbdsetup show`.
+struct Settings {
+    text: String,
+    read_at: Instant,
+}
+
 pub(super) struct Follower {
     pub environment: BTreeMap<OsString, OsString>,
 }
@@ -96,14 +120,16 @@ pub(super) struct Follower {
 impl Follower {
     /// Never returns. With each reading, `publish` gets a test for the names of the resources that have changed.
     pub(super) async fn run(&self, publish: impl Fn(Reading, &dyn Fn(&str) -> bool)) {
-        let (mut known, mut events) = (Vec::new(), None);
+        let mut known = Vec::new();
+        let mut events = None;
+        let mut memory = Memory::default();
         loop {
             let reading = if Path::new(crm_drbd::MODULE).exists() {
                 if events.is_none() {
                     // Without it, the state is read every few seconds.
                     events = self.start(&["events2", "all"], Stdio::null()).await.ok();
                 }
-                let mut query = std::pin::pin!(self.query());
+                let mut query = std::pin::pin!(self.query(&mut memory));
                 match timeout(QUERY_TIMEOUT, &mut query).await {
                     Ok(reading) => reading,
                     // Further processes would hang in the kernel too.
@@ -122,22 +148,63 @@ impl Follower {
             let latest = reading.as_ref().unwrap_or(&known).clone();
             let is_busy = reading.is_err()
                 || latest.iter().flat_map(|it| &it.peers).any(|it| it.progress().is_some());
+            self.mark_stalls(&known, reading.as_deref().unwrap_or_default());
             publish(reading, &|name| is_news(&known, &latest, name));
             known = latest;
-            await_events(&mut events, if is_busy { BUSY_PERIOD } else { IDLE_PERIOD }).await;
+
+            let period = if is_busy {
+                BUSY_PERIOD
+            } else if known.is_empty() {
+                IDLE_PERIOD
+            } else {
+                SAMPLE_PERIOD
+            };
+            let may_have_changed = await_events(&mut events, period).await;
+            memory.settings.take_if(|it| may_have_changed || it.read_at.elapsed() >= IDLE_PERIOD);
         }
     }
 
-    async fn query(&self) -> Reading {
+    async fn query(&self, memory: &mut Memory) -> Reading {
+        // A reading that fails leaves nothing for the next one.
+        let Memory { settings, mut watch } = std::mem::take(memory);
         let (state, settings) =
-            tokio::join!(self.output(&crm_drbd::QUERY), self.output(&crm_drbd::SETTINGS_QUERY));
-
-        let mut all = crm_drbd::read(&state?);
+            tokio::join!(self.output(&crm_drbd::QUERY), self.read_settings(settings));
+        let state = state?;
         let settings = settings?;
+
+        let mut all = crm_drbd::read(&state);
         for status in &mut all {
-            status.risks = crm_drbd::risks::read(&settings, &status.name);
+            status.risks = crm_drbd::risks::read(&settings.text, &status.name);
         }
+        watch.observe(&state, &mut all, Instant::now().into_std());
+
+        *memory = Memory { settings: Some(settings), watch };
         Ok(all)
+    }
+
+    async fn read_settings(&self, known: Option<Settings>) -> Result<Settings, String> {
+        if let Some(settings) = known {
+            return Ok(settings);
+        }
+        let text = self.output(&crm_drbd::SETTINGS_QUERY).await?;
+        Ok(Settings { text, read_at: Instant::now() })
+    }
+
+    /// Renews the [marks](stall::mark) for the agents, and removes those that no longer apply.
+    fn mark_stalls(&self, before: &[Status], after: &[Status]) {
+        let Some(directory) = self.environment.get(OsStr::new("CRM_RUN_DIR")) else { return };
+        let directory = Path::new(directory);
+        let current = marks(after);
+
+        for name in marks(before).iter().filter(|name| !current.contains(name)) {
+            // A mark that stays expires.
+            let _ = std::fs::remove_file(directory.join(name));
+        }
+        for name in &current {
+            if let Err(error) = std::fs::write(directory.join(name), "") {
+                tracing::warn!(%error, name, "cannot inform the agents of a stalled disk");
+            }
+        }
     }
 
     async fn output(&self, arguments: &[&str]) -> Result<String, String> {
@@ -159,13 +226,15 @@ impl Follower {
     }
 }
 
-/// Returns when the state is to be read again.
-async fn await_events(events: &mut Option<Child>, period: Duration) {
+/// Returns when the state is to be read again. The result is false if DRBD is known to have had no event.
+async fn await_events(events: &mut Option<Child>, period: Duration) -> bool {
+    let mut has_had_event = false;
     let (mut buffer, mut due) = (vec![0; 16 << 10], Instant::now() + period);
     while let Some(pipe) = events.as_mut().and_then(|child| child.stdout.as_mut()) {
         match timeout_at(due, pipe.read(&mut buffer)).await {
-            Err(_) => return,
+            Err(_) => return has_had_event,
             Ok(Ok(length @ 1..)) => {
+                has_had_event = true;
                 let text = String::from_utf8_lossy(&buffer[..length]);
                 let is_urgent = URGENT.iter().any(|word| text.contains(word));
                 due = due.min(Instant::now() + if is_urgent { SETTLE } else { BUSY_PERIOD });
@@ -174,6 +243,7 @@ async fn await_events(events: &mut Option<Child>, period: Duration) {
         }
     }
     sleep(BUSY_PERIOD).await;
+    true
 }
 
 #[cfg(test)]
@@ -211,6 +281,23 @@ mod tests {
 
             let reading = Ok(state(&format!("{role} Connected Secondary UpToDate UpToDate")));
             assert_eq!(is_needless(&reading, &params), expected, "{parameters}");
+        }
+    }
+
+    #[test]
+    fn a_stall_is_marked_only_while_the_peers_work() {
+        let directory = tempfile::tempdir().unwrap();
+        let environment = BTreeMap::from([("CRM_RUN_DIR".into(), directory.path().into())]);
+        let follower = Follower { environment };
+
+        let mut known = Vec::new();
+        for are_peers_working in [false, true, true, false] {
+            let mut latest = state("Primary Connected Secondary UpToDate UpToDate");
+            latest[0].stalls.push(crm_drbd::Stall { volume: 0, minor: 3, are_peers_working });
+            follower.mark_stalls(&known, &latest);
+
+            assert_eq!(directory.path().join("stalled-147:3").exists(), are_peers_working);
+            known = latest;
         }
     }
 

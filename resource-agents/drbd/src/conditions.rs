@@ -10,10 +10,10 @@
 
 use std::net::SocketAddr;
 
-use crm_scalar::condition::{Condition, PEER_UNREACHABLE, RESYNC, Severity};
+use crm_scalar::condition::{Condition, PEER_UNREACHABLE, RESYNC, Severity, VOLUME_STALLED};
 
-use crate::amount;
-use crate::status::{Connection, Disk, Peer, Status, Volume};
+use crate::status::{Connection, Disk, Peer, Stall, Status, Volume};
+use crate::{amount, stall};
 
 /// The code of [`unknown`].
 pub const STATE_UNKNOWN: &str = "state-unknown";
@@ -32,6 +32,9 @@ pub fn of(status: &Status) -> Vec<Condition> {
     }
     if let Some(kib) = status.differing_kib() {
         conditions.push(differences(&status.name, kib));
+    }
+    if let Some(stall) = status.stalls.first() {
+        conditions.push(stalled(status, stall));
     }
     conditions.extend(status.risks.iter().map(|risk| risk.condition(&status.name)));
     conditions
@@ -65,6 +68,21 @@ pub fn uninitialized(status: &Status) -> Option<Condition> {
         "'drbdadm status {resource}' shows the volumes. If this one is new and blank, attach it on all nodes, and run 'drbdadm new-current-uuid --clear-bitmap {resource}/{number}' on one"
     );
     Some(warning("volume-uninitialized", text, advice))
+}
+
+/// Reports a disk that completes no requests. Whether the service has to move is for its own agent to report.
+fn stalled(status: &Status, stall: &Stall) -> Condition {
+    let resource = &status.name;
+    let subject = match status.volumes.len() {
+        1 => resource.clone(),
+        _ => format!("volume {} of {resource}", stall.volume),
+    };
+
+    let seconds = stall::TOLERANCE.as_secs();
+    let text =
+        format!("the disk of {subject} on this node has completed no request for {seconds} s");
+    let advice = "check that disk and its storage; see 'dmesg' on that node";
+    warning(VOLUME_STALLED, text, advice.into())
 }
 
 /// Reports blocks that `drbdadm verify` has found to differ from the primary.

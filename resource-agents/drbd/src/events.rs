@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize as _;
 use serde::de::value::{Error, StrDeserializer};
 
+use crate::stall::{Counters, Requests};
 use crate::status::{Connection, Disk, FULLY_IN_SYNC, Peer, PeerVolume, Status, Volume};
 
 /// The prefixes of the replication states in which one side catches up.
@@ -39,6 +40,10 @@ impl<'a> Object<'a> {
     fn disk(&self, key: &str) -> Disk {
         let name = StrDeserializer::<Error>::new(self.get(key));
         Disk::deserialize(name).unwrap_or(Disk::DUnknown)
+    }
+
+    fn counter(&self, key: &str) -> Option<u64> {
+        self.get(key).parse().ok()
     }
 
     fn volume_number(&self) -> u32 {
@@ -159,6 +164,47 @@ fn compute_in_sync(peer_volume: &PeerVolume, local_volumes: &[Volume]) -> Option
 
     let share = in_sync_kib.saturating_mul(FULLY_IN_SYNC.into()).checked_div(size_kib)?;
     share.try_into().ok()
+}
+
+/// Returns the counters of those volumes of a resource that have a disk and all of their counters.
+pub(crate) fn counters(text: &str, name: &str) -> Vec<Counters> {
+    let objects: Vec<Object<'_>> =
+        text.lines().filter_map(Object::read).filter(|object| object.get("name") == name).collect();
+
+    of_kind(&objects, "device")
+        .filter(|device| device.disk("disk") >= Disk::Inconsistent)
+        .filter_map(|device| read_counters(device, &objects))
+        .collect()
+}
+
+fn read_counters(device: &Object<'_>, objects: &[Object<'_>]) -> Option<Counters> {
+    let volume = device.volume_number();
+
+    let mut completed = 0_u64;
+    for key in ["read", "written", "al-writes", "bm-writes"] {
+        completed = completed.wrapping_add(device.counter(key)?);
+    }
+
+    let mut pending_at_peers = 0_u64;
+    let mut sent_to_good_peers = Vec::new();
+    for peer in of_kind(objects, "peer-device").filter(|peer| peer.volume_number() == volume) {
+        if peer.get("replication") == "Off" {
+            continue;
+        }
+        pending_at_peers = pending_at_peers.saturating_add(peer.counter("pending")?);
+        if peer.disk("peer-disk") == Disk::UpToDate {
+            sent_to_good_peers.push(peer.counter("sent")?);
+        }
+    }
+
+    Some(Counters {
+        volume,
+        minor: device.counter("minor")?,
+        disk: Requests { pending: device.counter("lower-pending")?, completed },
+        written_kib: device.counter("written")?,
+        sent_kib: sent_to_good_peers.into_iter().min(),
+        pending_at_peers,
+    })
 }
 
 /// For tests: what DRBD 8.4 prints for `r0` in the state `ROLE CONNECTION PEER-ROLE DISK PEER-DISK`.

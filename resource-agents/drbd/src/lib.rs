@@ -6,6 +6,7 @@
 //! - [`Currency`] classifies a copy by whether it has the newest data. [`score`] derives the promotion score from that.
 //! - [`conditions`] derives the warnings for the administrator from a status.
 //! - [`definition`] parses DRBD's configuration, and [`risks`] finds the settings that can lose data.
+//! - [`stall`] finds disks that complete no requests.
 
 pub mod conditions;
 mod currency;
@@ -13,11 +14,12 @@ pub mod definition;
 mod events;
 pub mod risks;
 pub mod score;
+pub mod stall;
 mod status;
 
 pub use currency::Currency;
 pub use events::{example, read, read_one};
-pub use status::{Connection, Disk, Peer, PeerVolume, Status, Volume};
+pub use status::{Connection, Disk, Peer, PeerVolume, Stall, Status, Volume};
 
 /// This file exists while the kernel module is loaded. Without it `drbdsetup` must not be run, because it would load
 /// the module.

@@ -90,6 +90,9 @@ pub struct Status {
     /// Its settings that can lose data, if they were read. Other members learn them as conditions.
     #[serde(skip)]
     pub risks: Vec<Risk>,
+    /// Its volumes that have stalled, if their counters are watched. Other members learn them as conditions too.
+    #[serde(skip)]
+    pub stalls: Vec<Stall>,
 }
 
 /// A volume on this node.
@@ -105,6 +108,17 @@ pub struct Volume {
     pub has_quorum: bool,
     /// Its size.
     pub size_kib: Option<u64>,
+}
+
+/// A volume that has [stalled](crate::stall) on this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stall {
+    /// Its number in the resource.
+    pub volume: u32,
+    /// The minor number of its block device.
+    pub minor: u64,
+    /// This node is primary, and the peers' disks are seen to work.
+    pub are_peers_working: bool,
 }
 
 /// Another node with the resource.

@@ -22,6 +22,7 @@ use super::tree::Tree;
 use super::users::{self, Depth, User};
 use crate::declare::{Code, Context, Failure, Outcome};
 use crate::process;
+use crate::volume::Volume;
 
 /// The pause between two attempts to unmount.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -70,7 +71,7 @@ fn release(context: &Context, target: &Target<'_>, deadlines: &Deadlines) -> Res
             let reason = format!("{} is still mounted", mount.point.display());
             return Err(Failure::new(Code::Error, reason));
         }
-        unmount(&mount, kill_depth, deadlines)?;
+        unmount(context, &mount, kill_depth, deadlines)?;
     }
 
     if let Some(tree) = &tree {
@@ -173,9 +174,17 @@ impl Deadlines {
 }
 
 /// Removes one mount. While it is busy, signals the processes that use it and retries; without a `kill_depth`, fails.
-fn unmount(mount: &Mount, kill_depth: Option<Depth>, deadlines: &Deadlines) -> Result<(), Failure> {
+fn unmount(
+    context: &Context,
+    mount: &Mount,
+    kill_depth: Option<Depth>,
+    deadlines: &Deadlines,
+) -> Result<(), Failure> {
+    let volume = Volume { major: mount.major, minor: mount.minor };
     let mut last_sent: Option<(Signal, Instant)> = None;
     loop {
+        volume.require_stoppable(context)?;
+
         match umount2(&mount.point, MntFlags::UMOUNT_NOFOLLOW) {
             // EINVAL: the directory is no longer a mount point.
             Ok(()) | Err(Errno::EINVAL | Errno::ENOENT) => return Ok(()),

@@ -1,9 +1,12 @@
 //! The beginning of the client protocol: enough to see that the server answers, without starting a client.
 
 use std::io::{self, Read as _, Write as _};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
+
+use socket2::{Domain, SockAddr, Socket, Type};
 
 /// `CLIENT_LONG_PASSWORD`, `CLIENT_PROTOCOL_41`, `CLIENT_SECURE_CONNECTION` and `CLIENT_PLUGIN_AUTH`.
 const CAPABILITIES: u32 = 0x0008_8201;
@@ -13,6 +16,8 @@ const MAX_PACKET: u32 = 1 << 24;
 const RESERVED: [u8; 23] = [0; 23];
 /// An account has only a few authentication methods, each of which may need an answer.
 const MAX_AUTH_ROUNDS: usize = 4;
+/// For a socket, a timeout of zero would mean none.
+const SHORTEST_TIMEOUT: Duration = Duration::from_millis(1);
 /// The number of the character set.
 const UTF8: u8 = 33;
 const COM_QUIT: u8 = 1;
@@ -44,10 +49,21 @@ fn send(stream: &mut UnixStream, sequence: u8, body: &[u8]) -> io::Result<()> {
     stream.write_all(&[&length[..3], &[sequence], body].concat())
 }
 
+/// Whether a server listens on the socket, and sends no greeting within `limit`. One that is starting or shutting down
+/// refuses the connection instead.
+pub fn is_silent(socket: &Path, limit: Duration) -> bool {
+    Greeted::connect(socket, limit).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+}
+
 impl Greeted {
     /// Connects and reads the greeting.
     pub fn connect(socket: &Path, limit: Duration) -> io::Result<Self> {
-        let mut stream = UnixStream::connect(socket)?;
+        let unconnected = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+        // This limits the wait for a place in the server's backlog, which a server that hangs lets fill up.
+        unconnected.set_write_timeout(Some(limit.max(SHORTEST_TIMEOUT)))?;
+        unconnected.connect(&SockAddr::unix(socket)?)?;
+
+        let mut stream = UnixStream::from(OwnedFd::from(unconnected));
         stream.set_read_timeout(Some(limit))?;
 
         let (_, greeting) = receive(&mut stream)?;

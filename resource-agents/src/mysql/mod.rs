@@ -4,7 +4,7 @@
 //! clone: the promoted instance is the *primary*, and the others are read-only *replicas*. Start reading here:
 //!
 //! - [`server`] starts, finds and stops the server process.
-//! - [`monitor`] checks a server in any role.
+//! - [`monitor`] checks a server in any role, and [`supervision`] reports one that hangs or whose disk has stalled.
 //! - [`replication`] promotes, demotes, and attaches replicas to the primary.
 //! - [`eligibility`] decides whether a replica may be promoted.
 //! - [`reseed`] replaces a replica's data with a copy of the primary's.
@@ -48,6 +48,7 @@ mod login;
 mod memory;
 mod monitor;
 pub mod options;
+mod outage;
 mod password;
 mod persisted;
 mod ping;
@@ -64,6 +65,7 @@ mod sessions;
 mod settings;
 mod space;
 mod stall;
+mod supervision;
 mod timeouts;
 mod truncation;
 mod unlogged;
@@ -308,20 +310,17 @@ pub const AGENT: Agent = Agent {
 fn run(context: &Context, action: &str) -> Outcome {
     let server = Server::new(context);
 
-    let is_recurring_monitor = action == "monitor" && !context.is_probe();
-    if context.is_promotable() && (is_recurring_monitor || matches!(action, "start" | "demote")) {
+    if context.is_promotable() && matches!(action, "start" | "demote") {
         // The other nodes must know whether this one has tables, so that no empty server is promoted in its place.
         content::publish(context, server.data());
     }
 
     let result = match action {
-        "monitor" => return monitor::run(context, &server),
+        "monitor" => return supervision::run(context, &server),
         "start" => start(context, &server),
         "stop" => stop(context, &server),
         "promote" => prepare_role_change(context, &server).and_then(|instance| instance.promote()),
-        "demote" => {
-            prepare_role_change(context, &server).and_then(|instance| instance.demote(&server))
-        }
+        "demote" => demote(context, &server),
         // The agent's background processes: the commit guard, and the worker of a reseed.
         "serve" if context.variable(guard::JOB).is_some() => Guard::new(context).serve(&server),
         "serve" => Reseed { context, server: &server }.serve(),
@@ -355,6 +354,26 @@ fn prepare_role_change<'a>(
         return Err(Failure::new(Code::NotRunning, "the server is not running"));
     }
     Replication::new(context, server)
+}
+
+/// Makes the primary read-only, or kills one that hangs. The final position of that one is unknown, so the record stays
+/// as it is, and the replicas take over under the rules for a failed primary.
+fn demote(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
+    if !server.hangs(context.timeout()) {
+        return prepare_role_change(context, server)?.demote(server);
+    }
+
+    crate::warn("killing the server, because it sends no greeting");
+    Guard::new(context).stop()?;
+    server.kill()?;
+    withdraw(context);
+    Ok(())
+}
+
+/// Keeps a replicated server that does not run from being promoted, and readers away from it.
+fn withdraw(context: &Context) {
+    attribute::promotion(context, None);
+    set_readable(context, false);
 }
 
 /// Starts the server. A replicated one starts read-only, and follows the primary if there is one.
@@ -437,8 +456,7 @@ fn stop(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     warn_on_failure("stop", Guard::new(context).stop());
 
     if context.is_promotable() {
-        attribute::promotion(context, None);
-        set_readable(context, false);
+        withdraw(context);
     }
     server.stop()
 }

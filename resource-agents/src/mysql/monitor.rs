@@ -1,4 +1,4 @@
-//! The monitor action.
+//! The check of the monitor action, which [`supervision`](super::supervision) runs.
 //!
 //! The monitor distinguishes failures from conditions. A *failure* makes the cluster recover the resource. A
 //! *condition* is something that a restart would not repair, such as a refused login or a lagging replica: it is
@@ -32,9 +32,10 @@ use super::replication::Replication;
 use super::reseed::Reseed;
 use super::server::Server;
 use super::settings::Settings;
-use super::timeouts::{HUNG, noting_hang};
 use super::unlogged;
-use super::{errant, login, percent, resync, set_readable, space, warn_on_failure, warning};
+use super::{
+    content, errant, login, percent, resync, set_readable, space, warn_on_failure, warning,
+};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure, Outcome};
 
@@ -49,8 +50,12 @@ struct Monitor<'a> {
     conditions: Vec<Condition>,
 }
 
-/// Runs the monitor action.
+/// Checks the server, and reports its conditions.
 pub fn run(context: &Context, server: &Server<'_>) -> Outcome {
+    if context.is_promotable() && !context.is_probe() {
+        content::publish(context, server.data());
+    }
+
     let reseed = Reseed { context, server };
     let mut monitor = Monitor { context, server, reseed, conditions: Vec::new() };
 
@@ -122,11 +127,8 @@ impl Monitor<'_> {
         // The server may have been started outside the cluster. Note its process, so that a stop finds it.
         self.server.adopt();
 
-        // If the check hangs, the note `HUNG` keeps the demotion and the stop from waiting just as long.
-        let limit = self.server.timeouts().greeting;
-        let outcome = noting_hang(&self.server.note(HUNG), limit, || self.check_running());
         // A nearly full disk is the likely cause of a failure, and is added to its reason.
-        let code = outcome.map_err(|failure| space::explain(data, failure))?;
+        let code = self.check_running().map_err(|failure| space::explain(data, failure))?;
 
         self.check_data_directory(pid);
         if let Some(low_space) = space::condition(data) {
@@ -224,6 +226,8 @@ impl Monitor<'_> {
                     // Log in as the ping did, without an option file. The client skips that file if it has a password,
                     // even an empty one.
                     client.password.get_or_insert("");
+                    // The monitor runs often, and each session is a new process.
+                    let client = client.reusing_sessions();
                     self.check_load(&client, Duty::Single);
                     if self.check_settings(&client) {
                         return Ok(Code::Ok);
@@ -306,7 +310,7 @@ impl Monitor<'_> {
         if !has_server_answered {
             return Err(error.into());
         }
-        let Some(was_primary) = self.was_primary()? else { return Err(error.into()) };
+        let Some(was_primary) = self.server.was_primary()? else { return Err(error.into()) };
 
         if !was_primary {
             // A promotion would fail without a login.
@@ -326,12 +330,6 @@ impl Monitor<'_> {
         Ok(if was_primary { Code::RunningPromoted } else { Code::Ok })
     }
 
-    /// Whether the server was the primary when the agent could last ask it. `None` if no role was noted.
-    fn was_primary(&self) -> Result<Option<bool>, Failure> {
-        let noted = self.server.note("primary").read()?;
-        Ok(noted.and_then(|text| text.parse().ok()))
-    }
-
     /// Determines whether the server is the primary or a replica, and checks it in that role.
     fn check_role(&mut self, database: Database<'_>) -> Outcome {
         // If the server refuses `replication_user`, the client has logged in as root instead.
@@ -348,7 +346,8 @@ impl Monitor<'_> {
         let replication = Replication::with(self.context, self.server, database);
         let is_primary = replication.is_primary();
         // A demotion notes the new role, so somebody else has changed it.
-        let has_lost_role = !is_primary && self.was_primary().is_ok_and(|role| role == Some(true));
+        let has_lost_role =
+            !is_primary && self.server.was_primary().is_ok_and(|role| role == Some(true));
         replication.note_role(is_primary);
 
         // A probe only reports the role. The checks of the roles would change the server and the cluster.

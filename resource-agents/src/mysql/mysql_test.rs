@@ -103,6 +103,7 @@ impl Stand {
             base.into_iter().map(|(k, v)| (format!("OCF_RESKEY_{k}"), v)).collect();
         all.extend(pairs.iter().map(|(k, v)| (format!("OCF_RESKEY_{k}"), (*v).to_owned())));
         all.insert("HA_RSCTMP".into(), path("state"));
+        all.insert("CRM_RUN_DIR".into(), path("run"));
         run(&Context::new(&AGENT, all)?, action)
     }
 }
@@ -137,6 +138,40 @@ fn a_server_that_hangs_is_killed_without_the_wait_for_a_shutdown() {
     let begin = Instant::now();
     assert_eq!(stand.call("stop", &[("CRM_meta_timeout", "120000")]), Ok(Code::Ok));
     assert!(begin.elapsed() < Duration::from_secs(60) && !server.runs());
+}
+
+#[test]
+fn a_stop_fails_at_once_while_the_executor_marks_the_disk_as_stalled() {
+    let stand = Stand::new();
+    let mut server = stand.outsider("data");
+    let volume = crate::volume::Volume::of(&stand.path("data")).unwrap();
+    let mark = stand.path("run").join(crm_drbd::stall::mark(volume.major, volume.minor));
+
+    let mark = fs::File::create(mark).unwrap();
+    let failure = stand.call("stop", &[]).unwrap_err();
+    assert!(failure.reason.contains("disk has stalled") && server.runs(), "{failure:?}");
+
+    mark.set_modified(std::time::SystemTime::now() - crm_drbd::stall::MARK_LIFETIME).unwrap();
+    assert_eq!(stand.call("stop", &[]), Ok(Code::Ok));
+    assert!(!server.runs());
+}
+
+#[test]
+fn a_full_backlog_is_silence_and_a_closed_socket_is_not() {
+    use socket2::{Domain, SockAddr, Socket, Type};
+
+    let stand = Stand::new();
+    let path = stand.path("socket");
+    let is_silent = || handshake::is_silent(&path, Duration::from_millis(20));
+
+    let listener = Socket::new(Domain::UNIX, Type::STREAM, None).unwrap();
+    listener.bind(&SockAddr::unix(&path).unwrap()).unwrap();
+    assert!(!is_silent());
+
+    // The first connection fills the backlog.
+    listener.listen(0).unwrap();
+    assert!(is_silent());
+    assert!(is_silent());
 }
 
 #[test]

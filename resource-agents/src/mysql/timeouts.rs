@@ -3,15 +3,14 @@
 //! A monitor that has waited in vain leaves the *note* [`HUNG`], a run-time file. The actions that then recover the
 //! server wait only briefly for it, so that the failover is not delayed by one full timeout for each of them.
 
-use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use super::warn_on_failure;
-use crate::declare::{Context, Outcome};
-use crate::state::StateFile;
+use crate::declare::Context;
 
-/// The note that exists after a monitor has waited in vain for its whole timeout.
+/// The note that exists after a monitor has waited in vain: for a greeting, or for its whole timeout.
 pub const HUNG: &str = "hung";
+/// A server that sends no greeting for this long hangs.
+pub const SILENCE: Duration = Duration::from_secs(30);
 /// For waits that are not worth the action's timeout.
 pub const BRIEF: Duration = Duration::from_secs(2);
 /// The share of the action's timeout that a wait may use.
@@ -43,32 +42,4 @@ impl Timeouts {
             vacancy: if can_be_skipped { brief } else { whole - brief },
         }
     }
-}
-
-/// Runs a monitor's check, and keeps the note [`HUNG`] up to date. A thread writes it, because the executor kills a
-/// monitor whose server hangs in the middle of a statement.
-pub fn noting_hang(note: &StateFile, limit: Duration, check: impl FnOnce() -> Outcome) -> Outcome {
-    let begin = Instant::now();
-
-    // Dropping `done` ends the timer early.
-    let (done, running) = mpsc::channel::<()>();
-    let timer = move || {
-        let _ = running.recv_timeout(limit);
-        if begin.elapsed() >= limit {
-            warn_on_failure("monitor", note.write(""));
-        }
-    };
-
-    let outcome = std::thread::scope(|scope| {
-        // Without the thread, a recovery only takes longer.
-        let _ = std::thread::Builder::new().spawn_scoped(scope, timer);
-        let outcome = check();
-        drop(done);
-        outcome
-    });
-
-    if outcome.is_ok() {
-        warn_on_failure("monitor", note.remove());
-    }
-    outcome
 }

@@ -1,4 +1,4 @@
-//! `ocf:crm:mysql` with servers that are busy or not monitored. Each scene begins with node1 as the semi-synchronous
+//! `ocf:crm:mysql` with servers that are busy, hang or are not monitored. Each scene begins with node1 as the semi-synchronous
 //! primary and node2 as a healthy replica; `CRM_SCENE=WORD` selects scenes.
 
 use crm_tests::agents::cluster::NODES;
@@ -20,6 +20,9 @@ const SCENES: &[(&str, Scene)] = &[
     ("unmonitored: the replica is lost in maintenance", replica_lost_in_maintenance),
     ("unmonitored: the primary is lost after that", primary_lost_in_maintenance),
     ("unmonitored: the replica stops without the daemons", without_daemons),
+    ("hung: a replica", hung_replica),
+    // It ends with node2 as the primary.
+    ("hung: the primary", hung_primary),
 ];
 
 const DETACHED: &str = "< /dev/null > /dev/null 2>&1 &";
@@ -127,12 +130,43 @@ fn no_free_connection(pair: &Pair) -> Done {
 
 fn stall(pair: &Pair) -> Done {
     // The sleep is the fault. The monitor by hand has a timeout that it exceeds.
-    let script = "kill -STOP $(cat /run/db/pid); sleep 20
+    let script = "kill -STOP $(cat /run/db/pid); sleep 15
         export OCF_RESKEY_CRM_meta_promotable=true HA_RSCTMP=/srv/notes
         OCF_RESKEY_CRM_meta_timeout=2000 ends 1 agent monitor
-        ends 1 timeout 100 crm agent crm mysql demote
         kill -CONT $(cat /run/db/pid)";
     pair.undisturbed(|| pair.by_hand("node1", script).map(drop))
+}
+
+/// No rule acts on a replica's condition, so the monitor's timeout repairs it.
+fn hung_replica(pair: &Pair) -> Done {
+    let timeout = r#"cibadmin --modify --xml-text '<op id="db-monitor-2s" timeout="60s"/>'"#;
+    pair.sh("node2", timeout)?;
+    pair.until_idle("node2")?;
+
+    pair.sh("node2", "cp /run/db/pid /srv/hung; kill -STOP $(cat /srv/hung)")?;
+    pair.until_reported("node1", "db.* on node2: .*no-greeting")?;
+    pair.commits("node1")?;
+
+    pair.until("node2", "test ! -e /proc/$(cat /srv/hung)/cwd")?;
+    pair.until_protected("node2")?;
+    pair.sh("node2", "crm resource cleanup db").map(drop)
+}
+
+/// The standby stands for any move that is ordered before a monitor has reported the server.
+fn hung_primary(pair: &Pair) -> Done {
+    pair.sh("node1", "crm resource clear db-clone; crm resource cleanup db")?;
+    pair.until_protected("node2")?;
+    pair.start_writer("node1", "hung")?;
+
+    pair.sh("node1", "kill -STOP $(cat /run/db/pid)")?;
+    pair.sh("node2", "crm_standby -N node1 -v on")?;
+    pair.until_primary("node2")?;
+    pair.has_every_row("node2", "hung")?;
+    pair.commits("node2")?;
+    pair.sh("node2", "crm_mon -1 > /srv/status; ! grep -e Failed -e OFFLINE /srv/status")?;
+
+    pair.sh("node2", "crm_standby -N node1 -v off")?;
+    pair.until_protected("node1")
 }
 
 fn locks_on_primary(pair: &Pair) -> Done {

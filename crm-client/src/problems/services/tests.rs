@@ -231,6 +231,27 @@ fn an_instance_that_would_take_over_with_a_loss_is_no_protection() {
 }
 
 #[test]
+fn a_peer_whose_disk_has_stalled_is_no_broken_link() {
+    let mut pair = Pair::new();
+    for (node, code) in [("n1", PEER_UNREACHABLE), ("n2", "volume-stalled")] {
+        pair.daemon.reply.as_mut().unwrap().add_trouble(&Trouble::Condition {
+            resource: "disk".into(),
+            node: node.into(),
+            code: code.into(),
+            severity: Warning,
+            progress: None,
+            text: code.into(),
+            advice: "check the link".into(),
+            delay_s: None,
+        });
+    }
+
+    let problems = pair.assess().problems;
+    let lost_peer = problems.iter().find(|it| it.text.contains(PEER_UNREACHABLE)).unwrap();
+    assert_eq!(lost_peer.help, "the disk of n2 has stalled; repair that first");
+}
+
+#[test]
 fn something_absent_counts_only_if_another_node_has_it_and_the_service_may_move() {
     let absent =
         || Pair::new().check("n2", "db", Need::File, Outcome::Absent("x does not exist".into()));
@@ -418,7 +439,7 @@ fn a_copy_that_has_not_started_is_no_protection_yet() {
     let services = pair.assess().services;
 
     for service in services {
-        assert_eq!(service.summary(), "up, protection unknown", "{service:#?}");
+        assert!(service.summary().ends_with(", protection unknown"), "{service:#?}");
         assert_eq!(service.evidence.doubt.unwrap(), "disk has not started on n2 yet");
     }
 }

@@ -149,7 +149,13 @@ impl<'a> Server<'a> {
         Timeouts::new(self.context, self.has_hung())
     }
 
-    /// Whether the last monitor waited for its whole timeout without an answer.
+    /// Whether the server was the primary when the agent could last ask it. `None` if no role was noted.
+    pub fn was_primary(&self) -> Result<Option<bool>, Failure> {
+        let noted = self.note("primary").read()?;
+        Ok(noted.and_then(|text| text.parse().ok()))
+    }
+
+    /// Whether the last monitor has waited in vain for an answer.
     fn has_hung(&self) -> bool {
         self.note(HUNG).read().is_ok_and(|note| note.is_some())
     }

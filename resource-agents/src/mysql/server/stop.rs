@@ -1,15 +1,15 @@
 //! Shuts the server down, or kills it.
 
 use std::fs;
-use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use super::Server;
 use crate::declare::Failure;
-use crate::mysql::handshake::Greeted;
-use crate::mysql::space;
-use crate::mysql::timeouts::BRIEF;
+use crate::mysql::ping::ping;
+use crate::mysql::timeouts::{BRIEF, SILENCE};
+use crate::mysql::{handshake, space};
 use crate::process;
+use crate::volume::Volume;
 
 /// The share of the timeout after which a server that has not shut down is killed.
 const SHUTDOWN_SHARE: f64 = 0.8;
@@ -34,15 +34,29 @@ impl Server<'_> {
     pub(super) fn stop_within(&self, timeout: Duration) -> Result<(), Failure> {
         let begin = Instant::now();
 
+        // A server in uninterruptible sleep survives SIGKILL, and its disk may stall in the middle of the shutdown.
+        let volume = Volume::of(self.data());
+        let stoppable_processes = || {
+            let processes = self.processes()?;
+            if let Some(volume) = volume.filter(|_| !processes.is_empty()) {
+                volume.require_stoppable(self.context)?;
+            }
+            Ok(processes)
+        };
+
         // A server that hangs would not shut down either, and clients wait for its successor meanwhile.
-        let mut grace =
-            if self.still_hangs() { Duration::ZERO } else { timeout.mul_f64(SHUTDOWN_SHARE) };
-        if space::is_full(self.data()) {
+        let has_stalled = volume.is_some_and(|volume| volume.has_stalled_alone(self.context));
+        let mut grace = if has_stalled || self.hangs(timeout) {
+            Duration::ZERO
+        } else {
+            timeout.mul_f64(SHUTDOWN_SHARE).saturating_sub(begin.elapsed())
+        };
+        if !grace.is_zero() && space::is_full(self.data()) {
             grace = grace.min(FULL_DISK_GRACE);
         }
 
         let limit = timeout.mul_f64(STOP_SHARE).saturating_sub(begin.elapsed());
-        process::terminate("the server", || self.processes(), grace, limit)?;
+        process::terminate("the server", stoppable_processes, grace, limit)?;
 
         // A foreign server, which has another data directory, uses the same PID file and socket, and still needs them.
         if !self.has_foreign_server() {
@@ -64,11 +78,13 @@ impl Server<'_> {
         self.stop_within(timeout)
     }
 
-    /// Whether a server that hung at the last monitor still accepts connections without sending a greeting. A server
-    /// that is shutting down refuses them.
-    fn still_hangs(&self) -> bool {
-        self.has_hung()
-            && Greeted::connect(&self.socket, BRIEF)
-                .is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    /// Whether the server sends no greeting. Unless a monitor has waited for one already, this waits for [`SILENCE`],
+    /// or for half of `timeout` if that is less.
+    pub fn hangs(&self, timeout: Duration) -> bool {
+        let limit = SILENCE.min(timeout / 2).max(Duration::from_secs(1));
+        let is_suspected = self.has_hung()
+            || (self.process().is_some() && ping(self.context, self, limit).is_err());
+
+        is_suspected && handshake::is_silent(&self.socket, BRIEF)
     }
 }

@@ -613,7 +613,10 @@ fn a_failed_service_is_recovered_and_counted() {
 fn a_failure_in_the_second_of_the_last_good_monitor_is_acted_on_at_once() {
     for seed in 1..9 {
         let mut w = world(3, seed, false);
-        w.configure(&PRIMITIVES.replace("interval='1s'", "interval='100ms'"), false);
+        let stays = "</operations><meta_attributes id='m'>\
+            <nvpair id='t' name='migration-threshold' value='0'/></meta_attributes>";
+        let resources = PRIMITIVES.replace("interval='1s'", "interval='100ms'");
+        w.configure(&resources.replace("</operations>", stays), false);
         w.rest();
         let node = w.location("a");
         for failures in 1..7 {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crm_api::proto::{CommandRequest, FileCopy};
 use crm_api::topic::{MAX_URL_TIMEOUT_MS, Topic};
+use crm_core::checks::{self, Check};
 use crm_core::cib::Element;
-use crm_core::model::checks::{self, Check};
 use crm_core::scheduler::model::Cluster;
 use crm_lvs::probe::url::Target;
 

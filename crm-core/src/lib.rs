@@ -6,6 +6,7 @@
 pub mod acl;
 pub mod agents;
 pub mod alerts;
+pub mod checks;
 pub mod cib;
 pub mod devices;
 pub mod edit;

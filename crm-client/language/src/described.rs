@@ -28,9 +28,9 @@ const DEPRECATED: [&str; 5] = [
 ];
 /// Names that we still read and Pacemaker 3 does not list.
 const UNLISTED: [&str; 17] = [
-    crm_core::model::checks::URL,
-    crm_core::model::checks::COMMAND,
-    crm_core::model::checks::TIMEOUT,
+    crm_core::checks::URL,
+    crm_core::checks::COMMAND,
+    crm_core::checks::TIMEOUT,
     crate::meta::READINESS_CHECKS,
     crm_core::acl::READINESS_COMMAND,
     "crmd-finalization-timeout",

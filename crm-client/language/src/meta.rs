@@ -1,7 +1,7 @@
 //! The meta attributes: what a resource, a clone or a group tells the cluster about itself.
 
 use crm_core::acl::READINESS_COMMAND;
-use crm_core::model::checks;
+use crm_core::checks;
 use crm_core::model::properties::name::REMOTE_FAILURE_TIMEOUT;
 
 use crate::properties::{Kind, Property};

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::checks;
 use crate::cib::Element;
-use crate::model::checks;
 
 /// The meta attribute that names the readiness check of a resource.
 pub const READINESS_COMMAND: &str = "readiness-command";

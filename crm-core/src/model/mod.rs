@@ -14,7 +14,6 @@
 
 pub mod attributes;
 pub mod change;
-pub mod checks;
 pub mod instances;
 pub mod marks;
 pub mod ownership;

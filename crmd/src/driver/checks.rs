@@ -10,8 +10,8 @@ mod watch;
 
 use std::collections::BTreeMap;
 
+use crm_core::checks::Answer;
 use crm_core::cib::Version;
-use crm_core::model::checks::Answer;
 use crm_core::rules::Moment;
 use crmd_core::controller::Controller;
 use resource_agents::interface::LinkChanges;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crm_core::agents::{Facts, Manages};
+use crm_core::checks::{self, Answer, Check};
 use crm_core::cib::Element;
-use crm_core::model::checks::{self, Answer, Check};
 use crm_core::scheduler::model::{Cluster, NodeIx, RscIx, View as _};
 use crm_lvs::probe::url::usual_scheme;
 

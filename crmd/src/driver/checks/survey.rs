@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crm_core::agents::{Facts, Manages};
+use crm_core::checks::{self, Answer, Check, Requests};
 use crm_core::cib::Element;
-use crm_core::model::checks::{self, Answer, Check, Requests};
 use crm_core::model::status;
 use crm_core::rules::Moment;
 use crm_core::scalar::condition::{Condition, NO_CARRIER, Severity};

@@ -3,7 +3,7 @@
 //! Time is counted in ticks of one second instead of being read from a clock, so that a pause of the machine does not
 //! count against the service.
 
-use crm_core::model::checks::Answer;
+use crm_core::checks::Answer;
 use crm_core::scalar::condition::{Condition, NO_ANSWER, Severity};
 
 use super::requests::Reply;
@@ -144,7 +144,7 @@ impl Watch {
 mod tests {
     use std::time::Duration;
 
-    use crm_core::model::checks::Requests;
+    use crm_core::checks::Requests;
 
     use super::*;
 

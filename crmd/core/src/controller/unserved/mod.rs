@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use crm_api::proto::Event as Entry;
 use crm_api::trouble::Trouble;
+use crm_core::checks::Answer;
 use crm_core::cib::Version;
-use crm_core::model::checks::Answer;
 use crm_core::model::marks::{self, Kind, Mark};
 use crm_core::model::status::{self, history};
 use crm_messaging::group::{NodeId, RingId, View};

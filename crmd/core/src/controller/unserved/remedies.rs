@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::agents::{Facts, Manages};
+use crm_core::checks::{is_changing, is_serving};
 use crm_core::cib::Element;
-use crm_core::model::checks::{is_changing, is_serving};
 use crm_core::model::marks::{self, Kind, Mark};
 use crm_core::model::status::StatusMut;
 use crm_core::model::status::history::REPORTED_FAILURE;

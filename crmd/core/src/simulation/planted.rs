@@ -444,7 +444,8 @@ fn d2_results_that_count_twice() {
     finds(Bug::ResultsCountTwice, 40, |seed, bug| {
         let mut w = begin(seed, true, bug);
         let node = w.location("a");
-        for failures in 1..4 {
+        // After its second failure, the resource leaves the node.
+        for failures in 1..=2 {
             w.break_resource("a");
             w.run_for(3_000);
             let count = w.attribute(node, "fail-count-a#monitor_1000");

@@ -163,7 +163,16 @@ pub fn for_protection(
     let Some(main) = resources.first() else { return Ok(()) };
     let missing = |assessment: &Assessment| lack_of_protection(assessment, resources);
 
-    until(dialog, main, missing)?;
+    // A check that ran during the start may have been inconclusive. Only its repetition ends that doubt.
+    until(dialog, main, |assessment| {
+        let is_ready =
+            |service: &&Service| service.serving == Serving::Up && service.protected != Some(false);
+        if services(assessment, resources).iter().all(is_ready) {
+            return None;
+        }
+        missing(assessment)
+    })?;
+
     // What the other nodes lack shows only in comparison with a node that runs the service.
     let unchecked = renew_readiness(dialog)?;
     until(dialog, main, missing)?;

@@ -6,7 +6,7 @@ use std::io::{BufRead as _, BufReader};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 
-use crm_core::scheduler::model::{Cluster, NodeIx};
+use crm_core::scheduler::model::Cluster;
 
 /// The state of a listening socket in `/proc/net/tcp`.
 const LISTEN: &str = "0A";
@@ -14,9 +14,9 @@ const LISTEN: &str = "0A";
 const MAX_DESCRIPTORS: usize = 256;
 
 /// The lowest port that other hosts can reach, for each unit that runs here and has one, by the ID of its resource.
-pub fn of_units(cluster: &Cluster, node: NodeIx) -> BTreeMap<String, u16> {
+pub fn of_units(cluster: &Cluster) -> BTreeMap<String, u16> {
     let mut resources = BTreeMap::new();
-    for resource in cluster.resources.iter().filter(|it| it.active_on.contains(&node)) {
+    for resource in &cluster.resources {
         if &*resource.agent.class == "systemd" {
             let unit = format!("{}.service", resource.agent.kind.trim_end_matches(".service"));
             resources.insert(unit, &resource.xml_id);

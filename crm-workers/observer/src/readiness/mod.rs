@@ -104,10 +104,7 @@ pub fn check(cib: &Element, order: &Order, built_in: Vec<BuiltIn>) -> crate::Res
         checked_at: Some(checked_at),
         installed_at: installed_at(),
         held_addresses: strays::held_addresses(&cluster, &primitives),
-        ports: cluster
-            .node_named(&order.node)
-            .map(|node| ports::of_units(&cluster, node))
-            .unwrap_or_default(),
+        ports: ports::of_units(&cluster),
         cache: units.cache()?,
         ..results.into_output()
     })

@@ -204,6 +204,9 @@ pub struct Hello {
     /// Which fence devices are proved or disproved for which nodes, as JSON.
     #[prost(string, tag = "166")]
     pub fence_proofs: ::prost::alloc::string::String,
+    /// The SMBIOS UUID of its machine. Absent: unknown.
+    #[prost(string, optional, tag = "167")]
+    pub machine: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// What a member's partition was doing for clients when a view began.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -9,7 +9,7 @@ use crm_core::devices::{is_sbd, is_self_fencing};
 use crm_lrm::fencing::{Doubt, PowerStatus, Surveys};
 use crm_lrm::stonith::{self, allows_status_query};
 use crm_lrm::{FenceDevice, Lrm, Survey};
-use crmd_core::controller::{Controller, called_off, not_reset};
+use crmd_core::controller::{Controller, RefusalReason, not_reset};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// How long a device may take for everything that it is asked, unless one of its own timeouts is longer.
@@ -33,7 +33,7 @@ pub(crate) struct Cluster {
     local: String,
     /// The nodes that are known to run.
     online: Vec<String>,
-    /// The devices that have called a node off while it ran, each with that node.
+    /// The devices that may control another machine than a node, each with that node.
     refused: Vec<(String, String)>,
     /// The devices that have confirmed a fencing which a node has survived, each with that node.
     disproved: Vec<(String, String)>,
@@ -164,7 +164,7 @@ fn record_outlet(survey: &mut Survey, node: String, is_online: bool, status: Opt
     let reason = match status {
         Some(PowerStatus::Off) if is_online => {
             survey.hosts.retain(|host| *host != node);
-            called_off(&node)
+            RefusalReason::CalledOff.explain(&node)
         }
         Some(PowerStatus::On | PowerStatus::Off | PowerStatus::Unsupported) => return,
         Some(PowerStatus::Failed(reason)) => {

@@ -48,6 +48,7 @@ use crate::{adopt, engine, gate, logging, modes, nodelist, notify, server};
 const EXIT_CONFLICT: u8 = 78;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+const PRODUCT_UUID: &str = "/sys/class/dmi/id/product_uuid";
 
 /// Results and requests that may wait for the controller.
 const QUEUE: usize = 1024;
@@ -327,6 +328,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
         utc_offset_s: crm_core::rules::Moment::now().offset,
         last_input: journal.last_input(),
         last_run: running.last_run(),
+        machine: kernel_text(PRODUCT_UUID).ok(),
         ..Settings::new(&conf, local.id)
     };
     let beginning = Beginning {

@@ -74,7 +74,9 @@ mod tests {
             "0badcafe0badcafe": {"version": 2, "state": "disproved", "claim": null},
             "0123456789abcdef": {"version": 3, "state": "proved", "claim": {"node": 2, "boot": "b", "is_binding": true}}
         },
-        "power_on": [{"target": "n2", "device": "ipmi"}]
+        "power_on": [{"target": "n2", "device": "ipmi"}],
+        "machines": {"2": "4c4c4544-0042-3510-8054-b4c04f384d32"},
+        "refusals": {"00000000000000aa": "called-off", "00000000000000bb": "new-machine"}
     }"#;
 
     #[tokio::test]

@@ -89,7 +89,7 @@ pub use observations::Observations;
 pub use requests::{command_limit, topic_of};
 pub use roster::Settings;
 pub use start_state::StartState;
-pub use suspicions::{Sighting, called_off};
+pub use suspicions::{RefusalReason, Sighting};
 pub use watchdogs::Health;
 
 use context::Context;
@@ -195,6 +195,7 @@ impl Controller {
     /// Adds what an earlier daemon has kept with [`Effect::KeepFenceState`].
     #[must_use]
     pub fn with_fence_state(mut self, state: FenceState) -> Controller {
+        self.suspicions.restore(state.refusals.clone());
         self.fencing.restore(state);
         self
     }
@@ -386,11 +387,10 @@ impl Controller {
         self.suspicions.sightings(&self.context)
     }
 
-    /// The fence devices that are known to control another machine than their target, as pairs of device ID and target
-    /// name.
+    /// The fence devices that may control another machine than their target, as pairs of device ID and target name.
     pub fn refused_devices(&self) -> Vec<(String, String)> {
         let of_nodes = self.context.nodes().iter().flat_map(|(node, name)| {
-            suspicions::refused(&self.context, *node).map(|device| (device.id, name.clone()))
+            self.suspicions.refused_devices(&self.context, *node).map(|id| (id, name.clone()))
         });
         of_nodes.collect()
     }

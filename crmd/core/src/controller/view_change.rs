@@ -240,6 +240,9 @@ impl Controller {
         self.coordination.forget_loads();
         self.reconfiguration.on_hellos(&hellos);
         self.fencing.on_hellos(cx, &hellos, &mut self.out);
+        for node in self.fencing.follow_machines(cx, &hellos) {
+            self.suspicions.on_new_machine(cx, node);
+        }
 
         let (membership, env) = cx.membership_mut();
         membership.begin_exchange(env, hellos, resolution, &self.secrets.to_wire(), &mut self.out);

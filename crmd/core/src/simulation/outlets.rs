@@ -240,6 +240,65 @@ fn the_refusal_outlasts_a_restart_of_the_daemon_and_a_new_timeout() {
 }
 
 #[test]
+fn one_off_is_enough_if_the_node_is_heard_afterwards() {
+    let mut w = pair(Quorum::TwoNode, Fencing::Power, N2).w;
+    use_agent_with_status(&mut w);
+    w.run_for(5_000);
+
+    w.power.status = Status::AlwaysOff;
+    w.feed(N1, Input::DevicesTested);
+    w.run_for(2_500);
+    w.crash(N2);
+    w.run_for(20_000);
+    assert_eq!((w.fence_calls.len(), w.runs_where("a")), (0, vec![]));
+
+    w.crash(N1);
+    w.boot(N1);
+    w.run_for(5_000);
+    assert_eq!(w.controller_of(N1).refused_devices(), [("fence".to_string(), "n2".to_string())]);
+}
+
+/// A pair whose device is proved for n2, which has then joined from another machine while the device failed.
+fn pair_with_a_restored_node() -> World {
+    let mut w = resets::cluster(2, Model::IPMI, true);
+    use_agent_with_status(&mut w);
+    w.power.machines.insert(N2, "original".into());
+    w.request_fencing(N1, N2, "reboot");
+    w.run_for(40_000);
+    assert_eq!((untested(&w, N1), defects(&w)), (vec!["n1".to_string()], vec![None]));
+
+    w.power.status = Status::Failing;
+    w.power.machines.insert(N2, "restored".into());
+    w.request_fencing(N1, N2, "reboot");
+    w.run_for(40_000);
+    w.fence_calls.clear();
+    w
+}
+
+#[test]
+fn a_node_on_another_machine_is_not_fenced_by_a_device_that_calls_it_off() {
+    let mut w = pair_with_a_restored_node();
+    assert_eq!([untested(&w, N1), untested(&w, N2)], [["n1", "n2"], ["n1", "n2"]]);
+    assert!(matches!(defects(&w)[..], [Some(_)]));
+
+    w.power.status = Status::AlwaysOff;
+    w.crash(N2);
+    w.run_for(60_000);
+
+    assert!(w.fence_calls.is_empty());
+}
+
+#[test]
+fn a_node_on_another_machine_is_fenced_once_the_device_reports_it_as_on() {
+    let mut w = pair_with_a_restored_node();
+
+    w.power.status = Status::AlwaysOn;
+    w.crash(N2);
+
+    w.run_to("the device is used", |w| !w.fence_calls.is_empty());
+}
+
+#[test]
 fn a_stand_in_for_tests_fences_whatever_its_status_says() {
     let mut w = pair(Quorum::TwoNode, Fencing::Power, N2).w;
     w.change(N1, |configuration| {

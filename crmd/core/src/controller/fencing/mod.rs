@@ -62,6 +62,7 @@ use super::cib::replica::Chain;
 use super::context::Context;
 use super::outbox::Outbox;
 use super::requests::{Asker, answer};
+use super::suspicions::Refusals;
 use super::watchdogs::Watchdogs;
 pub use devices::{levels, local_devices, watchdog_wait};
 use jobs::{Job, State};
@@ -72,7 +73,7 @@ use power_on::PowerOn;
 pub use records::{Recorded, as_ineffective, clean_up_history, declare_dead};
 use runner::Runner;
 pub use stored::FenceState;
-use stored::Proofs;
+use stored::{Machines, Proofs};
 use tasks::Tasks;
 
 /// How long a partition that has just gained quorum waits before it fences nodes that were already absent.
@@ -167,6 +168,7 @@ pub struct Fencing {
     reported_off: ReportedOff,
     power_on: PowerOn,
     proofs: Proofs,
+    machines: Machines,
     untested: Untested,
     /// What was last written to the disk.
     kept: FenceState,
@@ -194,6 +196,7 @@ impl Fencing {
             reported_off: ReportedOff::default(),
             power_on: PowerOn::default(),
             proofs: Proofs::default(),
+            machines: Machines::new(),
             untested: Untested::default(),
             kept: FenceState::default(),
             is_coordinator: false,
@@ -209,6 +212,7 @@ impl Fencing {
     /// Continues with what an earlier daemon has kept.
     pub fn restore(&mut self, state: FenceState) {
         self.proofs = state.proofs.clone();
+        self.machines = state.machines.clone();
         self.power_on = PowerOn::restore(state.power_on.clone());
         self.kept = state;
     }
@@ -216,9 +220,21 @@ impl Fencing {
     /// Writes the state to the disk, if it has changed.
     fn keep_state(&mut self, out: &mut Outbox) {
         let power_on = self.power_on.outlets();
-        if self.kept.proofs != self.proofs || self.kept.power_on != power_on {
-            self.kept = FenceState { proofs: self.proofs.clone(), power_on };
+        let kept = &mut self.kept;
+        if kept.proofs != self.proofs || kept.machines != self.machines || kept.power_on != power_on
+        {
+            kept.proofs = self.proofs.clone();
+            kept.machines = self.machines.clone();
+            kept.power_on = power_on;
             self.untested.nodes.take();
+            out.push(Effect::KeepFenceState(self.kept.clone()));
+        }
+    }
+
+    /// The same for the refusals, which share the file.
+    pub fn keep_refusals(&mut self, refusals: &Refusals, out: &mut Outbox) {
+        if self.kept.refusals != *refusals {
+            self.kept.refusals = refusals.clone();
             out.push(Effect::KeepFenceState(self.kept.clone()));
         }
     }
@@ -361,6 +377,31 @@ impl Fencing {
                 }
             }
         }
+    }
+
+    /// Returns the members that have joined from another machine than before. Their devices are untested again.
+    pub fn follow_machines(
+        &mut self,
+        cx: &Context,
+        hellos: &BTreeMap<NodeId, Hello>,
+    ) -> Vec<NodeId> {
+        self.machines.retain(|node, _| cx.nodes().contains_key(&NodeId(*node)));
+
+        let mut moved = Vec::new();
+        // A node that is alone may not know of its latest proof, which the others would then bring back.
+        if hellos.len() < 2 {
+            return moved;
+        }
+
+        for (&node, hello) in hellos {
+            let Some(machine) = &hello.machine else { continue };
+            let earlier = self.machines.insert(node.0, machine.clone());
+            if earlier.is_some_and(|earlier| earlier != *machine) {
+                self.proofs.end_for(cx, node);
+                moved.push(node);
+            }
+        }
+        moved
     }
 
     fn end_mutual_fencing(

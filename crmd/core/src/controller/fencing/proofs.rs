@@ -78,6 +78,17 @@ impl Proofs {
         }
     }
 
+    /// Ends the proofs for a node, because they were made with another machine.
+    pub(super) fn end_for(&mut self, cx: &Context, node: NodeId) {
+        let name = cx.name_of(node);
+        for device in Devices::new(cx.document(), cx.moment()).iter() {
+            let entry = self.0.get_mut(&key_of(device, &name));
+            if let Some(entry) = entry.filter(|entry| entry.state == State::Proved) {
+                entry.settle(State::Untested);
+            }
+        }
+    }
+
     /// The entries, for a `Hello`.
     pub(super) fn to_wire(&self) -> String {
         serde_json::to_string(self).expect("the keys are strings")

@@ -1,8 +1,11 @@
-//! The stored form of the [proofs](super::proofs) of devices, and of the duties to [power on](super::power_on).
+//! The stored form of the [proofs](super::proofs) of devices, their refusals, and the duties to
+//! [power on](super::power_on).
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+
+use crate::controller::suspicions::Refusals;
 
 /// What a member keeps on its disk about the fence devices.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -10,7 +13,14 @@ pub struct FenceState {
     pub(super) proofs: Proofs,
     /// The outlets that have to be powered on again.
     pub(super) power_on: Vec<Outlet>,
+    #[serde(default)]
+    pub(super) machines: Machines,
+    #[serde(default)]
+    pub(in crate::controller) refusals: Refusals,
 }
+
+/// The SMBIOS UUID with which each node has last joined, by its node ID.
+pub(super) type Machines = BTreeMap<u32, String>;
 
 #[cfg(test)]
 impl FenceState {

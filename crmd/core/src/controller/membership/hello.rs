@@ -62,6 +62,7 @@ pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
         name: cx.local_name(),
         incarnation: settings.incarnation.clone(),
         boot: settings.boot.clone(),
+        machine: settings.machine.clone(),
         position: position
             .map(|(ring, applied)| Position { ring: Some(ring_to_wire(ring)), applied }),
         last_quorate: cx.claimed_quorum(),

@@ -30,6 +30,8 @@ pub struct Settings {
     pub incarnation: String,
     /// The kernel's boot id.
     pub boot: String,
+    /// The machine's SMBIOS UUID, if it has one.
+    pub machine: Option<String>,
     /// The latest time at which this boot can have begun, on the controller's monotonic clock, which may start later.
     pub booted_by_ms: Option<i64>,
     /// Version of the daemon.
@@ -54,6 +56,7 @@ impl Settings {
             votes: conf.nodes.iter().map(|node| (node.id, node.votes)).collect(),
             incarnation: String::new(),
             boot: String::new(),
+            machine: None,
             booted_by_ms: None,
             version: String::new(),
             utc_offset_s: 0,

@@ -169,6 +169,7 @@ impl Controller {
         let is_calm = !is_fencing_ordered && !self.lifecycle.is_exiting();
         // Ask about running nodes, to learn which devices report correctly.
         self.suspicions.check_devices(cx, is_calm, self.notices.external_timeout, out);
+        self.fencing.keep_refusals(self.suspicions.refusals(), out);
     }
 
     /// Answers the local clients whose requests have completed or timed out, and applies the attribute changes whose

@@ -85,7 +85,7 @@ impl Controller {
             }
             Body::Forget(forget) => self.on_resource_cleanup(from, forget),
             Body::Failure(failure) => operations::on_failure(&mut cx.status(), from, &failure, out),
-            // The executing member refuses a device that is known to control the wrong machine.
+            // The executing member refuses a device that may control the wrong machine.
             Body::FenceOrder(order) => {
                 let refusal = self.fencing.refusal(cx, &order);
                 match refusal.or_else(|| self.suspicions.refusal(cx, &order)) {

@@ -28,9 +28,10 @@ use super::context::Context;
 use super::outbox::Outbox;
 use devices::DeviceUse;
 use records::Record;
+pub use refusals::{Reason as RefusalReason, Refusals};
 use searches::{Proof, Searches, Wait};
+pub use sightings::Sighting;
 use sightings::Sightings;
-pub use sightings::{Sighting, called_off, refused};
 
 #[derive(Clone, Debug)]
 struct Suspect {
@@ -60,6 +61,28 @@ impl Suspicions {
     /// What the devices have last answered about the other members.
     pub fn sightings(&self, cx: &Context) -> Vec<Sighting> {
         self.sightings.report(cx)
+    }
+
+    /// The refusals, for the disk.
+    pub fn refusals(&self) -> &Refusals {
+        &self.sightings.refusals
+    }
+
+    /// Continues with the refusals of an earlier daemon.
+    pub fn restore(&mut self, refusals: Refusals) {
+        self.sightings.refusals = refusals;
+    }
+
+    /// The IDs of the devices with which this member does not fence a node.
+    pub fn refused_devices(&self, cx: &Context, node: NodeId) -> impl Iterator<Item = String> {
+        self.sightings.refused(cx, node).into_iter().map(|(device, _)| device.id)
+    }
+
+    /// A node has joined from another machine, which its devices may not control.
+    pub fn on_new_machine(&mut self, cx: &Context, node: NodeId) {
+        if node != cx.local() {
+            self.sightings.on_new_machine(cx, node);
+        }
     }
 
     /// A device that this member has run has failed to fence `node`.
@@ -94,22 +117,15 @@ impl Suspicions {
         self.sightings.check(cx, is_calm, timeout, &mut self.devices, out);
     }
 
-    /// Why this member must not run the device of an order, if that device is known to control the wrong machine.
+    /// Why this member must not run the device of an order, if that device may control the wrong machine.
     pub fn refusal(&mut self, cx: &Context, order: &FenceOrder) -> Option<String> {
         if order.executor != cx.local().0 || order.action == "on" {
             return None;
         }
 
         let node = cx.node_named(&order.target)?;
-        if !self.sightings.refuses(cx, node, &order.device) {
-            return None;
-        }
-
-        Some(format!(
-            "it is not used, because it has reported {0} as off while that node was running; correct the outlet or \
-             machine name that it has for {0}",
-            order.target
-        ))
+        let reason = self.sightings.refusal(cx, node, &order.device)?;
+        Some(format!("it is not used, because {}", reason.explain(&order.target)))
     }
 
     fn failure_timeout(&self, cx: &Context) -> Duration {
@@ -127,6 +143,7 @@ impl Suspicions {
         let report = match silence {
             Silence::Began { node, length, timeout } => {
                 let expires_at = now + timeout.saturating_sub(length);
+                self.sightings.on_silence(cx, node, now.saturating_sub(length));
                 self.searches.discard(node);
                 self.suspects.insert(node, Suspect { expires_at });
                 self.records.entry(node).or_default().count_suspicion();
@@ -267,7 +284,7 @@ impl Suspicions {
 
         if round == sightings::ROUND {
             let is_heard = |node| cx.is_member(node) && !self.suspects.contains_key(&node);
-            self.sightings.on_status(cx, device, status, is_heard, out);
+            self.sightings.on_status(cx, device, status, is_heard);
             return None;
         }
 

@@ -1,68 +1,74 @@
-//! Refusals: records that a fence device controls the wrong machine, and must not be used to fence a certain node.
+//! Refusals: this member's reasons not to fence a node with a device, until that device reports the node as on.
 //!
-//! A refusal is a private node attribute of the member that has detected the error. It thus survives a restart of the
-//! daemon, after which the target may be offline, so that the check cannot be repeated. Its value is a digest of the
-//! parameters that select the machine, so correcting one of them ends the refusal.
+//! An agent confirms the fencing of a machine that is already off. If that is the wrong machine, the node keeps running.
+//!
+//! Refusals are kept on the disk, because the node may be cut off after a reboot of this member, so that the check cannot
+//! be repeated. Each belongs to the device's [target](selection::target), so a corrected outlet ends it.
+
+use std::collections::BTreeMap;
 
 use crm_core::agents::{Facts, Fencing};
-use crm_core::model::status;
 use crm_lrm::FenceDevice;
 use crm_messaging::group::NodeId;
-use crm_messaging::proto::peer::AttributeChange;
-use crm_messaging::proto::peer::envelope::Body;
+use serde::{Deserialize, Serialize};
 
 use crate::controller::context::Context;
 use crate::controller::fencing::selection;
-use crate::controller::outbox::Outbox;
 
-/// Whether the device, with its current parameters, is known to control another machine than the node.
-pub(super) fn applies(cx: &Context, node: NodeId, device: &FenceDevice) -> bool {
-    recorded_digest(cx, node, device).is_some_and(|recorded| recorded == digest(cx, node, device))
+/// Why a device may control another machine than a node's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reason {
+    /// The node was heard after the device had reported it as off.
+    CalledOff,
+    /// The node has joined from another machine, as after a restore.
+    NewMachine,
 }
 
-/// Records a refusal, because the device has reported the node as off while the node was running.
-pub(super) fn add(cx: &Context, node: NodeId, device: &FenceDevice, out: &mut Outbox) {
-    // Such a device controls no machine at all, and is reported as simulated.
-    let is_simulated =
-        Facts::of_fence_agent(&device.agent.kind).fencing() == Some(Fencing::Simulated);
-    if !is_simulated && !applies(cx, node, device) {
-        store(cx, node, device, Some(digest(cx, node, device)), out);
+impl Reason {
+    /// What is wrong with the device, and what to do.
+    pub fn explain(self, node: &str) -> String {
+        let fault = match self {
+            Reason::CalledOff => format!("it reports {node} as off although that node is running"),
+            Reason::NewMachine => {
+                format!("it has not reported {node} as on since that node moved to another machine")
+            }
+        };
+        format!("{fault}; check the outlet or machine name that it has for {node}")
     }
 }
 
-/// Removes the refusal, if there is one, because the device has reported the node as on.
-pub(super) fn remove(cx: &Context, node: NodeId, device: &FenceDevice, out: &mut Outbox) {
-    if recorded_digest(cx, node, device).is_some() {
-        store(cx, node, device, None, out);
+/// By the target of the device for the node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusals(BTreeMap<String, Reason>);
+
+impl Refusals {
+    /// Why the device, with its current parameters, is not used for the node.
+    pub(super) fn reason(
+        &self,
+        cx: &Context,
+        node: NodeId,
+        device: &FenceDevice,
+    ) -> Option<Reason> {
+        if self.0.is_empty() {
+            return None;
+        }
+        self.0.get(&key(cx, node, device)).copied()
+    }
+
+    pub(super) fn add(&mut self, cx: &Context, node: NodeId, device: &FenceDevice, reason: Reason) {
+        // Such a device controls no machine at all, and is reported as simulated.
+        let fencing = Facts::of_fence_agent(&device.agent.kind).fencing();
+        if fencing != Some(Fencing::Simulated) {
+            self.0.insert(key(cx, node, device), reason);
+        }
+    }
+
+    pub(super) fn remove(&mut self, cx: &Context, node: NodeId, device: &FenceDevice) {
+        self.0.remove(&key(cx, node, device));
     }
 }
 
-fn digest(cx: &Context, node: NodeId, device: &FenceDevice) -> String {
+fn key(cx: &Context, node: NodeId, device: &FenceDevice) -> String {
     selection::target(&device.agent.kind, &device.params, &cx.name_of(node))
-}
-
-fn attribute_name(node: NodeId, device: &FenceDevice) -> String {
-    format!("fence-refused-{}-{}", node.0, device.id)
-}
-
-fn recorded_digest<'a>(cx: &'a Context, node: NodeId, device: &FenceDevice) -> Option<&'a str> {
-    let state = status::node_state(cx.document(), cx.local())?;
-    state.known_attribute(&attribute_name(node, device)).filter(|digest| !digest.is_empty())
-}
-
-/// Sets the attribute of a refusal, or deletes it if `value` is none.
-fn store(
-    cx: &Context,
-    node: NodeId,
-    device: &FenceDevice,
-    value: Option<String>,
-    out: &mut Outbox,
-) {
-    out.send(Body::Attribute(AttributeChange {
-        node: cx.local_name(),
-        name: attribute_name(node, device),
-        value,
-        private: true,
-        ..AttributeChange::default()
-    }));
 }

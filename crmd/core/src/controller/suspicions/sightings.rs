@@ -1,8 +1,8 @@
 //! Checks the fence devices by querying them about the other members, which are known to be running.
 //!
 //! A device that is configured with the wrong outlet or virtual machine answers "off" for a running node. "Off" is
-//! therefore believed only from a device that has answered "on" for that node. A device that keeps answering "off" for
-//! a running node is [refused](refusals): it is not used to fence that node.
+//! therefore believed only from a device that has answered "on" for that node. If the node is heard after an "off", or
+//! joins from another machine, the device is [refused](super::refusals): it is not used to fence that node.
 //!
 //! An *outlet* is one device as it applies to one node. A *sighting* is its last answer, as reported to users.
 
@@ -13,7 +13,7 @@ use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::{NodeId, RingId, View};
 
 use super::devices::DeviceUse;
-use super::refusals;
+use super::refusals::{Reason, Refusals};
 use crate::controller::cib::replica::Chain;
 use crate::controller::context::Context;
 use crate::controller::fencing::devices::power_devices;
@@ -76,6 +76,7 @@ pub(super) struct Sightings {
     wake_at: Option<Duration>,
     /// For how long a node without power can remain a member.
     failure_timeout: Duration,
+    pub(super) refusals: Refusals,
 }
 
 impl Sightings {
@@ -89,12 +90,20 @@ impl Sightings {
         outlet.is_some_and(|outlet| outlet.has_seen_on && outlet.device == *device)
     }
 
-    /// Whether a device is known to control another machine than `node`. If so, it is queried again at once, because a
-    /// virtual machine may have migrated to the device's hypervisor since.
-    pub(super) fn refuses(&mut self, cx: &Context, node: NodeId, device: &str) -> bool {
-        let Some(device) = refused(cx, node).find(|refused| refused.id == device) else {
-            return false;
+    /// The devices with which this member does not fence a node.
+    pub(super) fn refused(&self, cx: &Context, node: NodeId) -> Vec<(FenceDevice, Reason)> {
+        let with_reason = |device| {
+            let reason = self.refusals.reason(cx, node, &device)?;
+            Some((device, reason))
         };
+        power_devices(cx, &cx.name_of(node)).into_iter().filter_map(with_reason).collect()
+    }
+
+    /// Why a device must not fence `node`. If there is a reason, it is queried again at once, because a virtual machine
+    /// may have migrated to the device's hypervisor since.
+    pub(super) fn refusal(&mut self, cx: &Context, node: NodeId, device: &str) -> Option<Reason> {
+        let refused = self.refused(cx, node);
+        let (device, reason) = refused.into_iter().find(|(refused, _)| refused.id == device)?;
 
         let key = (node, device.id.clone());
         let outlet = Outlet::reuse_or_new(self.outlets.remove(&key), device, cx.now.mono);
@@ -104,13 +113,42 @@ impl Sightings {
         if outlet.due.is_some() {
             outlet.due = Some(cx.now.mono);
         }
-        true
+        Some(reason)
+    }
+
+    /// What the devices have answered about the earlier machine of `node` no longer counts.
+    pub(super) fn on_new_machine(&mut self, cx: &Context, node: NodeId) {
+        self.outlets.retain(|(target, _), _| *target != node);
+        for device in power_devices(cx, &cx.name_of(node)) {
+            self.refusals.add(cx, node, &device, Reason::NewMachine);
+        }
+    }
+
+    /// A member has become silent. A device that had called it off before it was last heard is wrong.
+    pub(super) fn on_silence(&mut self, cx: &Context, node: NodeId, heard_at: Duration) {
+        for ((target, _), outlet) in &self.outlets {
+            // The margin is for a report of the ring that has waited for the main loop.
+            let was_heard_since = outlet.off_since.is_some_and(|off| heard_at > off + SETTLING);
+            if *target == node && was_heard_since {
+                self.refusals.add(cx, node, &outlet.device, Reason::CalledOff);
+            }
+        }
     }
 
     /// The sightings of the current members.
     pub(super) fn report(&self, cx: &Context) -> Vec<Sighting> {
         let of_members = self.outlets.iter().filter(|((node, _), _)| cx.is_member(*node));
-        of_members.filter_map(|(_, outlet)| outlet.last.clone()).collect()
+        of_members.filter_map(|((node, _), outlet)| self.sighting(cx, *node, outlet)).collect()
+    }
+
+    /// The last answer of a device or, until there is one, the reason for which it is refused.
+    fn sighting(&self, cx: &Context, node: NodeId, outlet: &Outlet) -> Option<Sighting> {
+        outlet.last.clone().or_else(|| {
+            let reason = self.refusals.reason(cx, node, &outlet.device)?;
+            let target = cx.name_of(node);
+            let defect = Some(reason.explain(&target));
+            Some(Sighting { device: outlet.device.id.clone(), target, defect, at: cx.now.mono })
+        })
     }
 
     /// Schedules a query of a device whose secret has changed, for when that secret is on the disk.
@@ -267,7 +305,6 @@ impl Sightings {
         device: &str,
         status: PowerStatus,
         is_heard: impl Fn(NodeId) -> bool,
-        out: &mut Outbox,
     ) {
         let Some(node) = self.running.remove(device) else { return };
         let Some(outlet) = self.outlets.get_mut(&(node, device.to_string())) else { return };
@@ -287,12 +324,12 @@ impl Sightings {
         };
 
         let pause = match status {
-            PowerStatus::Unsupported => return,
+            PowerStatus::Unsupported => return self.refusals.remove(cx, node, &outlet.device),
             PowerStatus::On => {
                 outlet.has_seen_on = true;
                 outlet.has_answered = true;
                 outlet.off_since = None;
-                refusals::remove(cx, node, &outlet.device, out);
+                self.refusals.remove(cx, node, &outlet.device);
                 outlet.failures = 0;
                 outlet.last = sighting(None);
                 INTERVAL
@@ -301,13 +338,13 @@ impl Sightings {
             _ if !is_heard(node) => SETTLING,
             PowerStatus::Off => {
                 outlet.has_seen_on = false;
-                outlet.last = sighting(Some(called_off(&target)));
+                outlet.last = sighting(Some(Reason::CalledOff.explain(&target)));
 
                 let off_since = *outlet.off_since.get_or_insert(cx.now.mono);
                 // A node that had really lost power would have left the membership within the failure timeout.
                 let is_certain = cx.now.mono > off_since + self.failure_timeout + SETTLING;
                 if is_certain {
-                    refusals::add(cx, node, &outlet.device, out);
+                    self.refusals.add(cx, node, &outlet.device, Reason::CalledOff);
                 }
 
                 // Earlier failures must not postpone the query that makes it certain.
@@ -356,19 +393,6 @@ impl Outlet {
         self.failures = (self.failures + 1).min(RETRIES.len());
         RETRIES[self.failures - 1]
     }
-}
-
-/// The devices with which this member does not fence a node.
-pub fn refused(cx: &Context, node: NodeId) -> impl Iterator<Item = FenceDevice> {
-    let devices = power_devices(cx, &cx.name_of(node)).into_iter();
-    devices.filter(move |device| refusals::applies(cx, node, device))
-}
-
-/// Why a device that answers "off" for a running node does not count as able to fence it.
-pub fn called_off(node: &str) -> String {
-    format!(
-        "it reports {node} as off although that node is running; check the outlet or machine name that it has for {node}"
-    )
 }
 
 /// How much later than the member with the lowest ID this member sends its queries.

@@ -31,6 +31,7 @@ impl World {
             utc_offset_s,
             incarnation: format!("{:08}-0000-0000-0000-{:012}", node.0, self.number),
             boot: format!("boot-{boot}"),
+            machine: self.power.machines.get(&node).cloned(),
             booted_by_ms: i64::try_from(*self.power.on_since.entry(node).or_insert(self.now)).ok(),
             version: "sim".into(),
             last_run: self.files[&node].last_run,

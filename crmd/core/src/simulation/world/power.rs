@@ -29,6 +29,8 @@ pub struct Power {
     pub queries: u64,
     /// How much longer a fence device takes.
     pub switching_time: Ms,
+    /// The SMBIOS UUIDs that the next daemons find.
+    pub machines: BTreeMap<NodeId, String>,
     pub(super) bmcs: Bmcs,
     /// When the machines that are booting start their daemons.
     pub(super) booting: BTreeMap<NodeId, Ms>,

@@ -63,6 +63,13 @@ fn of_finding(finding: &Problem, view: &View) -> Vec<Proof> {
     let resource = || base(name).to_string();
     let serves = || view.service_with(name).map(|service| Proof::Serves(service.name.clone()));
 
+    let online = view.nodes.iter().filter(|(_, node)| node.is_online);
+    let members = online.map(|(name, _)| Proof::Member(name.clone()));
+
+    if finding.code == Code::NodeNotFenceable {
+        // The other nodes run its devices, so only they can see a repair.
+        return members.chain([Proof::Member(name.into())]).collect();
+    }
     if finding.scope == Scope::Node {
         return vec![Proof::Member(name.into())];
     }
@@ -70,8 +77,6 @@ fn of_finding(finding: &Problem, view: &View) -> Vec<Proof> {
         return vec![Proof::Checked { resource: resource(), node }];
     }
     if finding.code.needs_survey() {
-        let online = view.nodes.iter().filter(|(_, node)| node.is_online);
-        let members = online.map(|(name, _)| Proof::Member(name.clone()));
         return members.chain([Proof::Surveyed]).collect();
     }
 

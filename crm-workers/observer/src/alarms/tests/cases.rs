@@ -123,6 +123,16 @@ fn a_broken_replica_is_one_alarm_that_only_a_monitor_ends() {
 }
 
 #[test]
+fn a_wrong_fence_device_is_not_repaired_by_the_loss_of_the_node_that_has_noticed_it() {
+    let wrong = healthy().with(Code::NodeNotFenceable, "n2", "n2 cannot be fenced", "");
+
+    let messages = run(&[(100, wrong), (100, healthy().without("n1", true)), (100, healthy())]);
+
+    let labels = Vec::from_iter(messages.iter().map(|(time, message)| (*time, message.resolved)));
+    assert_eq!(labels, [(30, false), (130, false), (210, true)]);
+}
+
+#[test]
 fn the_reason_for_a_missed_replica_is_an_update() {
     let missed = || {
         let mut view = healthy().condition("n1", "no replica", None);

@@ -65,7 +65,7 @@ pub fn examine(
     let mut request = Request::new(wizard, values)?;
     request.members = online_nodes(dialog)?;
     let values = Values::read(&request)?;
-    let identities = inspect_nodes(dialog, &request.members, values.platform)?;
+    let identities = inspect_nodes(dialog, &request.members, &values)?;
 
     let cib = dialog.access().cib()?;
     let existing = Devices::new(&cib, Moment::now());
@@ -128,19 +128,27 @@ fn online_nodes(dialog: &mut dyn Dialog) -> Result<Vec<String>, Failure> {
     Ok(members.into_iter().map(|member| member.name).collect())
 }
 
-/// Checks that every node has the platform's programs, and returns the nodes' UUIDs.
+/// Checks that every node has the platform's programs and the ssh key, and returns the nodes' UUIDs.
 fn inspect_nodes(
     dialog: &mut dyn Dialog,
     nodes: &[String],
-    platform: &Platform,
+    values: &Values,
 ) -> Result<Identities, Failure> {
-    let programs = platform.programs();
-    let task = HostTask::InspectMachine(programs.map(|(program, _)| program.to_owned()).into());
+    let programs = values.platform.programs();
+    let task = HostTask::InspectMachine {
+        programs: programs.map(|(program, _)| program.to_owned()).into(),
+        files: Vec::from_iter(values.key.clone()),
+    };
     let all: Vec<MachineFacts> = dispatch::run_on_all(dialog, nodes, Task::Host(task))?;
 
     let mut gaps = Vec::new();
     let mut identities = Identities::new();
     for (node, facts) in nodes.iter().zip(all) {
+        if let Some(key) = facts.missing_files.first() {
+            let help = "every node needs a key there that the hypervisor accepts";
+            return Err(Message::error(format!("{node} lacks the key {key}")).help(help).into());
+        }
+
         let mut packages = Vec::new();
         for (program, package) in programs {
             if facts.missing_programs.iter().any(|missing| missing == program) {

@@ -24,7 +24,9 @@ pub(super) fn perform(task: HostTask) -> Result<Value> {
     match task {
         HostTask::Inspect(units) => return Ok(json!(inspect(&units)?)),
         HostTask::InspectDisk(path) => return Ok(json!(inspect_disk(&path)?)),
-        HostTask::InspectMachine(programs) => return Ok(json!(inspect_machine(programs)?)),
+        HostTask::InspectMachine { programs, files } => {
+            return Ok(json!(inspect_machine(programs, files)?));
+        }
         HostTask::IsAnswered(address) => return Ok(json!(is_answered(address))),
         HostTask::EraseDisk(path) => disk::erase(&path)?,
         HostTask::DisableUnits(units) => control("disable", &units, |facts| facts.enabled_units)?,
@@ -39,7 +41,7 @@ fn inspect_disk(path: &str) -> Result<DiskFacts> {
     Ok(DiskFacts { drbd_resource, ..disk::inspect(path)? })
 }
 
-fn inspect_machine(mut programs: Vec<String>) -> Result<MachineFacts> {
+fn inspect_machine(mut programs: Vec<String>, mut files: Vec<String>) -> Result<MachineFacts> {
     let uuid = match std::fs::read_to_string(PRODUCT_UUID) {
         Ok(text) => Some(text.trim().to_owned()),
         Err(error) if error.kind() == ErrorKind::NotFound => None,
@@ -47,7 +49,8 @@ fn inspect_machine(mut programs: Vec<String>) -> Result<MachineFacts> {
     };
 
     programs.retain(|program| find(program).is_none());
-    Ok(MachineFacts { uuid, missing_programs: programs })
+    files.retain(|file| !Path::new(file).is_file());
+    Ok(MachineFacts { uuid, missing_programs: programs, missing_files: files })
 }
 
 /// Whether a host has this address. One that refuses the connection has answered, too.

@@ -12,8 +12,13 @@ pub enum HostTask {
     Inspect(Vec<String>),
     /// Returns the [`DiskFacts`] of this block device.
     InspectDisk(String),
-    /// Returns [`MachineFacts`] about these programs.
-    InspectMachine(Vec<String>),
+    /// Returns [`MachineFacts`] about these programs and files.
+    InspectMachine {
+        /// Their names.
+        programs: Vec<String>,
+        /// Their paths.
+        files: Vec<String>,
+    },
     /// Returns whether a host accepts or refuses a connection to this address.
     IsAnswered(SocketAddr),
     /// Removes all signatures from a block device that is not in use, and overwrites its beginning and its end.
@@ -31,7 +36,7 @@ impl HostTask {
         Some(match self {
             HostTask::Inspect(_)
             | HostTask::InspectDisk(_)
-            | HostTask::InspectMachine(_)
+            | HostTask::InspectMachine { .. }
             | HostTask::IsAnswered(_) => {
                 return None;
             }
@@ -65,6 +70,8 @@ pub struct MachineFacts {
     pub uuid: Option<String>,
     /// The programs that are not installed, of those that were named.
     pub missing_programs: Vec<String>,
+    /// The same for the files.
+    pub missing_files: Vec<String>,
 }
 
 /// An address of an interface.

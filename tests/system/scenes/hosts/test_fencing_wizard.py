@@ -150,12 +150,13 @@ def test_libvirt(hosts: Lab) -> None:
     site = Site(hosts, is_virtual=True)
     key = "/etc/crm/fence-key"
     site.first.run(f"ssh-keygen -q -t ed25519 -N '' -f {key}")
-    site.second.write(key, site.first.run(f"cat {key}") + "\n", "600")
     public_key = site.first.run(f"cat {key}.pub")
     first, second = (platforms.libvirt(hosts, [site.foreign, machine], public_key) for machine in site.machines)
     common = f"platform=libvirt user=root key={key}"
     values = f"{common} address='node1={first} node2={second}'"
 
+    site.assert_refused(values, f"node2 lacks the key {key}")
+    site.second.write(key, site.first.run(f"cat {key}") + "\n", "600")
     site.assert_refused(f"{common} address={first}", "no machine that the user can see is node2")
     site.assert_refused(f"{values} machine=node2=payroll", "is not node2")
 

@@ -1,7 +1,8 @@
 //! Stacks: the services that must run on one node, and therefore move together.
 //!
 //! A mandatory colocation joins two top-level resources into a stack. One with a clone does so only if it refers to the
-//! promoted role, because the other instances are on every node.
+//! promoted role, because the other instances are on every node. What is colocated with an ordinary clone is its
+//! *follower*, and moves in its place.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,8 @@ pub struct Stacks {
     primitives: BTreeMap<String, (Stack, Vec<RscIx>)>,
     /// The instances of all primitives in each stack.
     leaves: BTreeMap<Stack, Vec<RscIx>>,
+    /// The primitives of the followers, by the stack of their clone.
+    followers: BTreeMap<Stack, Vec<RscIx>>,
 }
 
 impl Stacks {
@@ -26,13 +29,19 @@ impl Stacks {
     pub fn new(constraints: &Constraints) -> Stacks {
         let cluster: &Cluster = constraints;
         let mut neighbours: BTreeMap<RscIx, Vec<RscIx>> = BTreeMap::new();
-        for colocation in constraints.colocations.iter().filter(|it| it.score == Score::INFINITY) {
-            if let Some(dependent) =
-                movable(cluster, colocation.dependent, colocation.dependent_role)
-                && let Some(primary) = movable(cluster, colocation.primary, colocation.primary_role)
-            {
+        let mut followers: BTreeMap<Stack, Vec<RscIx>> = BTreeMap::new();
+
+        let colocations = constraints.colocations.iter();
+        for colocation in colocations.filter(|colocation| colocation.score == Score::INFINITY) {
+            let dependent = movable(cluster, colocation.dependent, colocation.dependent_role);
+            let Some(dependent) = dependent else { continue };
+            let primary = cluster.outermost(colocation.primary);
+
+            if movable(cluster, primary, colocation.primary_role).is_some() {
                 neighbours.entry(dependent).or_default().push(primary);
                 neighbours.entry(primary).or_default().push(dependent);
+            } else if !cluster[primary].promotable {
+                followers.entry(Stack(primary)).or_default().extend(cluster.leaves(dependent));
             }
         }
 
@@ -45,7 +54,7 @@ impl Stacks {
             }
         }
 
-        let mut stacks = Stacks { primitives: BTreeMap::new(), leaves: BTreeMap::new() };
+        let mut stacks = Stacks { primitives: BTreeMap::new(), leaves: BTreeMap::new(), followers };
         for (top, stack) in stack_of_top {
             for leaf in cluster.leaves(top).into_iter().filter(|&leaf| !cluster[leaf].orphan) {
                 let id = cluster[leaf].xml_id.to_string();
@@ -64,6 +73,21 @@ impl Stacks {
     /// The instances of a primitive.
     pub fn instances(&self, primitive: &str) -> &[RscIx] {
         self.primitives.get(primitive).map_or(&[], |(_, instances)| instances)
+    }
+
+    /// The instances that leave a node on which a primitive cannot serve: its own, or those of its clone's followers.
+    pub fn movers(&self, cluster: &Cluster, primitive: &str) -> &[RscIx] {
+        let Some((stack, instances)) = self.primitives.get(primitive) else { return &[] };
+        let is_everywhere = |&leaf: &RscIx| {
+            let service = &cluster[cluster.outermost(leaf)];
+            service.variant.is_many() && !service.promotable
+        };
+
+        if instances.iter().any(is_everywhere) {
+            self.followers.get(stack).map_or(&[], Vec::as_slice)
+        } else {
+            instances
+        }
     }
 
     /// The instances of all primitives in a stack.

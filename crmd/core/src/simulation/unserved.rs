@@ -3,7 +3,9 @@
 use crm_api::trouble::Trouble;
 use crm_core::cib::{parse, remote};
 use crm_core::model::marks;
+use crm_core::rules::Moment;
 use crm_core::scalar::condition::{NO_ANSWER, NO_CARRIER, RESYNC, Severity};
+use crm_core::{checks, scheduler};
 
 use super::*;
 use crate::controller::Input;
@@ -51,6 +53,17 @@ impl World {
         }
         places.dedup();
         places
+    }
+
+    /// A node publishes a good answer of `a`.
+    fn answer_check(&mut self, node: NodeId) {
+        let cib = self.coordinator().replica().cib().clone();
+        let cluster = scheduler::status(&scheduler::Input::new(&cib, Moment::default()));
+        let host = cluster.node_named(&format!("n{}", node.0)).unwrap();
+        let start = checks::all(&cib, &cluster)[0].start_on(&cluster, host);
+
+        self.feed(node, Input::Answers([("a".into(), checks::Answer::Good.value(start))].into()));
+        self.run_for(3000);
     }
 
     fn marks(&self) -> Vec<String> {
@@ -139,14 +152,56 @@ fn the_last_node_restarts_it_once_whatever_its_migration_threshold_is() {
 }
 
 #[test]
-fn it_returns_to_a_marked_node_if_no_other_is_left() {
+fn a_restart_that_was_followed_by_an_answer_may_be_repeated_and_needs_no_cleanup() {
+    let mut w = with_home(2);
+    w.constrain("<rsc_location id='away' rsc='a' node='n2' score='-INFINITY'/>");
+    set_meta(&mut w, checks::URL, "tcp://a:1");
+    let earlier_starts = w.starts("a");
+
+    for restarts in 1..=3 {
+        w.fail_check_on(&[N1], 30_000);
+        assert_eq!(w.starts("a") - earlier_starts, restarts);
+
+        w.fail_check_on(&[], 1000);
+        w.answer_check(N1);
+        assert_eq!((w.marks(), w.has_failures()), (vec![], false));
+    }
+}
+
+#[test]
+fn what_follows_a_clone_leaves_the_instance_that_does_not_answer() {
+    let mut w = with_home(3);
+    w.constrain("<rsc_location id='away' rsc='a' node='n3' score='-INFINITY'/>");
+    let clone = "<clone id='proxies'><primitive id='proxy' class='ocf' provider='heartbeat' type='Dummy'/></clone>";
+    w.change(N1, |configuration| {
+        configuration.child_or_insert("resources").push(parse(clone).unwrap())
+    });
+    w.rest();
+    w.constrain("<rsc_colocation id='with' rsc='a' with-rsc='proxies' score='INFINITY'/>");
+    let hangs = Some((NO_ANSWER, Severity::Critical));
+
+    w.set_condition(N1, "proxy", hangs);
+    w.run_for(MINUTE);
+    assert_eq!((w.location("a"), w.running("proxy")), (N2, 3));
+
+    w.crash(N2);
+    w.rest();
+    assert_eq!(w.location("a"), N1);
+}
+
+#[test]
+fn it_returns_to_a_marked_node_only_while_no_other_is_left() {
     let mut w = with_home(3);
     w.constrain("<rsc_location id='away' rsc='a' node='n3' score='-INFINITY'/>");
     assert_eq!(w.fail_check_on(&[N1], 5000), [1, 2]);
 
     w.crash(N2);
     w.rest();
-    assert_eq!(w.location("a"), N1);
+    assert_eq!(w.fail_check_on(&[N1], MINUTE), [1]);
+
+    w.boot(N2);
+    w.merge_all();
+    assert_eq!(w.fail_check_on(&[N1], MINUTE), [1, 2]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crm_core::cib::{Element, requests};
 use crm_core::model::marks::{self, Kind, Mark};
 use crm_core::model::ownership::conflict;
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx, View as _};
+use crm_core::scheduler::model::{NodeIx, Resource, Role, RscIx, View as _};
 use crm_core::scheduler::{self, Configured, Input, Placement};
 
 use crate::stacks::Stacks;
@@ -45,13 +45,18 @@ pub fn ban_marked_nodes(input: &mut Element, now: Moment) {
     }
 
     let unrestricted = place(input, now);
+    let cluster = unrestricted.cluster();
     let stacks = Stacks::new(&unrestricted);
     let wanted = claims(&unrestricted);
 
     while !marks.is_empty() {
         let mut restricted = input.clone();
         for mark in &marks {
-            ban(&mut restricted, unrestricted.cluster(), &stacks, mark);
+            let movers = stacks.movers(cluster, &mark.resource).iter();
+            let services: BTreeSet<RscIx> = movers.map(|&leaf| cluster.outermost(leaf)).collect();
+            for service in services {
+                ban(&mut restricted, &cluster[service], mark);
+            }
         }
 
         let granted = claims(&place(&restricted, now));
@@ -63,7 +68,8 @@ pub fn ban_marked_nodes(input: &mut Element, now: Moment) {
         }
 
         let before = marks.len();
-        marks.retain(|mark| !harmed.contains(&stacks.of(&mark.resource)));
+        let is_harmed = |leaf: &RscIx| harmed.contains(&stacks.of(&cluster[*leaf].xml_id));
+        marks.retain(|mark| !stacks.movers(cluster, &mark.resource).iter().any(is_harmed));
         if marks.len() == before {
             // A stack without a mark would be harmed, and it is not known by which ban.
             return;
@@ -101,8 +107,11 @@ fn claims(placement: &Placement) -> BTreeMap<(String, Claim), usize> {
         }
     }
 
-    for pin in placement.locations.iter().filter(|it| it.id.starts_with(requests::MOVE_PREFIX)) {
-        let is_preferred = |node| pin.nodes.iter().any(|it| it.0 == node && it.1 > Score::ZERO);
+    for pin in
+        placement.locations.iter().filter(|location| location.id.starts_with(requests::MOVE_PREFIX))
+    {
+        let is_preferred =
+            |node| pin.nodes.iter().any(|(named, score)| *named == node && *score > Score::ZERO);
         for leaf in cluster.leaves(pin.rsc) {
             if serving_node(placement, leaf).is_some_and(is_preferred) {
                 add(leaf, Claim::IsPinned);
@@ -112,11 +121,9 @@ fn claims(placement: &Placement) -> BTreeMap<(String, Claim), usize> {
     claims
 }
 
-/// Bans the service of a mark from its node. A promotable clone only loses the promoted role there.
-fn ban(input: &mut Element, cluster: &Cluster, stacks: &Stacks, mark: &Mark) {
-    let Some(&leaf) = stacks.instances(&mark.resource).first() else { return };
-    let service = &cluster[cluster.outermost(leaf)];
-    let id = format!("{BAN_PREFIX}{}-on-{}", mark.resource, mark.node);
+/// Bans a service from the node of a mark. A promotable clone only loses the promoted role there.
+fn ban(input: &mut Element, service: &Resource, mark: &Mark) {
+    let id = format!("{BAN_PREFIX}{}-on-{}-for-{}", mark.resource, mark.node, service.id);
 
     if service.promotable {
         conflict::forbid_promotion(input, &id, &service.id, &[&mark.node]);

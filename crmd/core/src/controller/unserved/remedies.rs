@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::agents::{Facts, Manages};
-use crm_core::checks::{is_changing, is_serving};
+use crm_core::checks::{self, Answer, is_changing, is_serving};
 use crm_core::cib::Element;
 use crm_core::model::marks::{self, Kind, Mark};
 use crm_core::model::status::StatusMut;
@@ -19,7 +19,7 @@ use crm_core::scheduler::model::{Cluster, NodeIx, OnFail, OpDef, RscIx, Task, Vi
 use crm_rules::plan::avoided::{ban_marked_nodes, place, serving_node};
 use crm_rules::stacks::{Stack, Stacks};
 
-use super::faults::{CRASHES, Complaint, Fault, Faults};
+use super::faults::{CRASHES, Complaint, Fault, Faults, Place};
 
 /// The marks to remove, and then those to set.
 #[derive(Debug, Default)]
@@ -69,7 +69,7 @@ impl<'a> Outlook<'a> {
             if let Some(stack) = self.stacks.of(&complaint.place.resource)
                 && let Some(instance) = self.affected_instance(&complaint, stack)
             {
-                let edit = self.edit_for_move(&complaint, stack, instance);
+                let edit = self.edit_for_move(&complaint, stack);
                 cases
                     .entry((stack, complaint.place.node.clone()))
                     .or_insert((complaint, instance, edit));
@@ -82,7 +82,9 @@ impl<'a> Outlook<'a> {
 
         let mut remedies = Vec::new();
         for ((stack, node), (complaint, instance, edit)) in cases {
-            let hosts = afterwards.as_ref().map(|it| self.hosts_in(it, &complaint.place.resource));
+            let hosts = afterwards
+                .as_ref()
+                .map(|placement| self.hosts_in(placement, &complaint.place.resource));
             let target =
                 hosts.filter(|all| !all.contains(&node)).and_then(|mut all| all.pop_first());
 
@@ -137,10 +139,10 @@ impl<'a> Outlook<'a> {
     }
 
     /// The marks that would move a stack to a node that has no fault; none if it must not move.
-    fn edit_for_move(&self, complaint: &Complaint, stack: Stack, instance: RscIx) -> Option<Edit> {
+    fn edit_for_move(&self, complaint: &Complaint, stack: Stack) -> Option<Edit> {
         let cluster = self.cluster();
-        let service = &cluster[cluster.outermost(instance)];
-        if service.variant.is_many() && !service.promotable {
+        let Place { resource, node } = &complaint.place;
+        if !self.hosts_in(&self.placement, resource).contains(node) {
             return None;
         }
 
@@ -205,9 +207,9 @@ impl<'a> Outlook<'a> {
         place(&input, self.now)
     }
 
-    /// The nodes on which a primitive serves in a placement of the same configuration.
+    /// The nodes on which the [movers](Stacks::movers) of a primitive serve, in a placement of the same configuration.
     fn hosts_in(&self, placement: &Placement, primitive: &str) -> BTreeSet<String> {
-        let instances = self.stacks.instances(primitive).iter();
+        let instances = self.stacks.movers(self.cluster(), primitive).iter();
         let nodes = instances.filter_map(|&instance| serving_node(placement, instance));
         nodes.map(|node| placement.cluster()[node].name.to_string()).collect()
     }
@@ -226,7 +228,10 @@ impl<'a> Outlook<'a> {
                 Kind::Avoid if self.has_returned(mark) || self.has_recovered(mark, stack) => {
                     obsolete.push(mark.clone());
                 }
+                // Something else has undone the move, so another one would be no circle.
+                Kind::Moved if self.has_returned(mark) => obsolete.push(mark.clone()),
                 Kind::Avoid if is_calm(stack) => expired.removed.push(mark.clone()),
+                Kind::Restarted if self.has_answered(mark) => obsolete.push(mark.clone()),
                 Kind::Moved | Kind::Restarted if is_calm(stack) => obsolete.push(mark.clone()),
                 Kind::Avoid | Kind::Moved | Kind::Restarted => {}
             }
@@ -249,16 +254,32 @@ impl<'a> Outlook<'a> {
         let cluster = self.cluster();
         let Some(node) = cluster.node_named(&mark.node) else { return false };
 
-        let mut instances = self.stacks.instances(&mark.resource).iter();
+        let mut instances = self.stacks.movers(cluster, &mark.resource).iter();
         instances.any(|&leaf| is_serving(&cluster[leaf], node) && self.stays_on(leaf, node))
+    }
+
+    /// Whether the service of a mark passes its check there again. A restart that has helped may then be repeated.
+    fn has_answered(&self, mark: &Mark) -> bool {
+        let cluster = self.cluster();
+        let Some(node) = cluster.node_named(&mark.node) else { return false };
+        let mut places = self.faults.exclusions().map(|(place, _)| place);
+        if places.any(|place| place.node == mark.node && place.resource == mark.resource) {
+            return false;
+        }
+
+        checks::all(&self.input, cluster).iter().any(|check| {
+            check.subject == mark.resource
+                && check.is_due_on(cluster, node)
+                && check.answer_on(cluster, node) == Some(Answer::Good)
+        })
     }
 
     /// Whether the fault of a mark is one that a standby reports, and its node no longer does.
     fn has_recovered(&self, mark: &Mark, stack: Stack) -> bool {
         let is_hidden = Fault::named(&mark.fault).is_some_and(|fault| fault.standby_lag.is_none());
         let mut places = self.faults.exclusions().map(|(place, _)| place);
-        let is_excluded =
-            places.any(|it| it.node == mark.node && self.stacks.of(&it.resource) == Some(stack));
+        let is_excluded = places
+            .any(|place| place.node == mark.node && self.stacks.of(&place.resource) == Some(stack));
         !is_hidden && !is_excluded
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Deref;
 
 use crm_api::event::{Code, PreviousEnd};
 use crm_api::proto::Event;
-use crm_core::scalar::condition::{NO_ANSWER, NO_CARRIER};
+use crm_core::scalar::condition::{NO_ANSWER, NO_CARRIER, NO_GREETING, VOLUME_STALLED};
 
 use crate::history::{Entry, Merged};
 
@@ -95,9 +95,10 @@ impl<'a> Fact<'a> {
         self.is(Code::Started) && is_crash && self.exit_code.is_none()
     }
 
-    /// Whether it is a daemon's report that a running service fails its check, or that its address has no carrier.
+    /// Whether it is a report that a running instance cannot serve.
     pub fn is_unserved(&self) -> bool {
-        self.is(Code::Condition) && [NO_ANSWER, NO_CARRIER].contains(&self.action.as_str())
+        let faults = [NO_ANSWER, NO_CARRIER, NO_GREETING, VOLUME_STALLED];
+        self.is(Code::Condition) && faults.contains(&self.action.as_str())
     }
 
     pub fn is_recorded_by(&self, node: &str) -> bool {

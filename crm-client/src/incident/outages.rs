@@ -60,10 +60,13 @@ pub fn explain(
     }
 
     let explainer = Explainer { log, threads, setbacks, reports };
+    let mut pieces = Vec::from_iter(downtime.gaps.iter().flat_map(|gap| explainer.divide(gap)));
+    continue_outages(log, threads, &mut pieces);
+
     let mut groups: BTreeMap<(Origin, usize, OutageKind), Vec<Piece<'_>>> = BTreeMap::new();
-    for piece in downtime.gaps.iter().flat_map(|gap| explainer.divide(gap)) {
+    for piece in pieces {
         let origin = match piece.origin {
-            Origin::Thread(thread) => Origin::Thread(explainer.threads.incident(thread)),
+            Origin::Thread(thread) => Origin::Thread(threads.incident(thread)),
             event @ Origin::Event(_) => event,
         };
         groups.entry((origin, piece.gap.service, piece.gap.kind)).or_default().push(piece);
@@ -123,6 +126,36 @@ fn assign(log: &Log<'_>, threads: &mut Threads<'_>, repair: &Repair) -> Option<u
     };
     threads.append(own, earlier);
     None
+}
+
+/// A start does not end an outage if the service gives no answer afterwards. After a failure, the wait for that answer and
+/// a failed check therefore belong to the same incident.
+fn continue_outages(log: &Log<'_>, threads: &mut Threads<'_>, pieces: &mut [Piece<'_>]) {
+    pieces.sort_by_key(|piece| (piece.gap.service, piece.gap.possible));
+    // By service: the origin of its latest outage, and the end of that.
+    let mut latest: HashMap<usize, (Origin, u64)> = HashMap::new();
+
+    for piece in pieces.iter_mut().filter(|piece| piece.gap.kind == OutageKind::Down) {
+        let (from, mut until) = piece.gap.possible;
+
+        if let Some(&(Origin::Thread(earlier), end)) = latest.get(&piece.gap.service)
+            && from <= end
+            && threads.is_failure(earlier)
+        {
+            until = until.max(end);
+            let sign = &log.facts[piece.gap.sign];
+            match piece.origin {
+                Origin::Event(_) if sign.is(Code::ServiceDown) => {
+                    piece.origin = Origin::Thread(earlier);
+                }
+                Origin::Thread(own) if sign.is_unserved() => {
+                    threads.append(own, earlier);
+                }
+                _ => {}
+            }
+        }
+        latest.insert(piece.gap.service, (piece.origin, until));
+    }
 }
 
 /// Joins the pieces of a service's parts that touch each other.

@@ -36,6 +36,8 @@ pub const FORWARDING_OFF: &str = "forwarding-off";
 pub const NO_GREETING: &str = "no-greeting";
 /// The code for a disk that has requests, and completes none of them.
 pub const VOLUME_STALLED: &str = "volume-stalled";
+/// For how many seconds [`NO_GREETING`] and [`VOLUME_STALLED`] have lasted when they are first reported.
+pub const STALL_S: u32 = 30;
 /// The code for a service that fails its check. The daemon reports it, and not an agent.
 pub const NO_ANSWER: &str = "no-answer";
 /// The code for an address whose interface is down or has no carrier. The daemon reports it too.

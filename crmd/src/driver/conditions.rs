@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use crm_api::trouble::Trouble;
-use crm_core::scalar::condition::Condition;
+use crm_core::scalar::condition::{Condition, NO_GREETING, STALL_S, VOLUME_STALLED};
 
 /// This leaves room for the node's other problems among those that its peers keep.
 const MAX_SHARED: usize = 100;
@@ -19,7 +19,8 @@ pub(super) struct Found {
 
 impl From<(String, Condition)> for Found {
     fn from((resource, condition): (String, Condition)) -> Found {
-        Found { resource, condition, delay_s: None }
+        let is_stall = [NO_GREETING, VOLUME_STALLED].contains(&condition.code.as_str());
+        Found { resource, condition, delay_s: is_stall.then_some(STALL_S) }
     }
 }
 

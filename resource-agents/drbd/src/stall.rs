@@ -15,7 +15,7 @@ use crate::risks::Risk;
 use crate::status::{Stall, Status};
 
 /// For how long a disk may complete none of its requests.
-pub const TOLERANCE: Duration = Duration::from_secs(30);
+pub const TOLERANCE: Duration = Duration::from_secs(crm_scalar::condition::STALL_S as u64);
 /// The major number of DRBD's block devices.
 pub const MAJOR: u64 = 147;
 /// For how long a [`mark`] is valid. The executor renews it sooner, so one that a dead daemon has left expires.

@@ -162,7 +162,8 @@ mod tests {
             (volume(30, false), Duty::Replica, Some("warning volume-stalled")),
         ] {
             let condition = signs.outage().map(|outage| outage.condition(duty, Path::new("/db")));
-            let found = condition.map(|it| format!("{} {}", it.severity, it.code));
+            let found =
+                condition.map(|condition| format!("{} {}", condition.severity, condition.code));
             assert_eq!(found.as_deref(), expected, "{signs:?}");
         }
     }

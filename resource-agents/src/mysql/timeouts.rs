@@ -10,7 +10,7 @@ use crate::declare::Context;
 /// The note that exists after a monitor has waited in vain: for a greeting, or for its whole timeout.
 pub const HUNG: &str = "hung";
 /// A server that sends no greeting for this long hangs.
-pub const SILENCE: Duration = Duration::from_secs(30);
+pub const SILENCE: Duration = Duration::from_secs(crm_scalar::condition::STALL_S as u64);
 /// For waits that are not worth the action's timeout.
 pub const BRIEF: Duration = Duration::from_secs(2);
 /// The share of the action's timeout that a wait may use.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::event::Code;
-use crm_core::scalar::condition::PEER_UNREACHABLE;
+use crm_core::scalar::condition::{NO_GREETING, PEER_UNREACHABLE};
 
 use super::absence::Nodes;
 use super::gaps::Gap;
@@ -20,6 +20,8 @@ use crate::incident::types::OutageKind;
 const RECONNECTION_MS: u64 = 5000;
 /// How long the primary's monitor may take to suspend the waiting.
 const SUSPENSION_MS: u64 = 60_000;
+/// By how much the report of a hang may understate its length.
+const HANG_LAG_MS: u64 = 5000;
 
 /// The loss of a replica.
 struct Loss {
@@ -118,8 +120,21 @@ impl<'r, 'a> Replication<'r, 'a> {
         match fact.what? {
             Code::Result if self.is_own(&fact.resource) => self.failure(at),
             Code::Lost if fact.active.iter().any(|name| self.is_own(name)) => self.absence(at),
+            Code::Condition if self.is_own(&fact.resource) => self.hang(at),
             _ => None,
         }
+    }
+
+    /// A server has stopped greeting its clients.
+    fn hang(&self, at: usize) -> Option<Loss> {
+        let fact = &self.log.facts[at];
+
+        (fact.action == NO_GREETING).then(|| Loss {
+            sign: at,
+            from: fact.time.saturating_sub(fact.duration + HANG_LAG_MS),
+            returned_at: self.next_start(fact.subject(), fact.latest()),
+            settled_at: fact.latest(),
+        })
     }
 
     fn next_start(&self, node: &str, since: u64) -> u64 {

@@ -1,4 +1,4 @@
-//! When a running instance served nobody, because it failed its check or its address had no carrier.
+//! When a running instance served nobody, as when it failed its check or its address had no carrier.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,6 +39,10 @@ pub fn find<'a>(
         let Some(part) = catalog.part_of(&fact.resource) else { continue };
         let mut own_lives = lives.iter().filter(|life| life.part == part && life.node == node);
         let Some(life) = own_lives.rfind(|life| life.active_from <= fact.time) else { continue };
+        // A former primary that hangs as a replica keeps nobody from being served.
+        if life.end.is_some_and(|end| end.at.latest_ms.saturating_add(LAG_MS) < fact.time) {
+            continue;
+        }
 
         // A new daemon does not report the end of its predecessor's conditions.
         let restarted_at = nodes.next_time(node, &[Code::Started], fact.time);

@@ -1,6 +1,6 @@
 //! Services that ran, but failed their checks.
 
-use crm_core::scalar::condition::NO_ANSWER;
+use crm_core::scalar::condition::{NO_ANSWER, NO_GREETING};
 
 use super::*;
 
@@ -46,4 +46,47 @@ fn a_service_that_answers_again_by_itself_has_had_an_outage() {
     let incident = story.only();
     let outage = outage(&incident, "web");
     assert_eq!((outage.at_least_ms, outage.at_most_ms), (45_500, 53_000));
+}
+
+#[test]
+fn the_silence_of_a_server_counts_and_its_failed_monitor_is_the_same_incident() {
+    let mut story = Story::new();
+    let report = story.add(60_000, Code::Condition, "n1", &[]);
+    report.resource = "app".into();
+    report.action = NO_GREETING.into();
+    report.duration_ms = 30_000;
+
+    let failure = story.fail(65_000, "monitor", "app", "n1", 0);
+    let plan = story.plan(65_020, &[failure]);
+    story.op(66_000, "stop", "app", "n1", plan);
+    story.op(67_000, "start", "app", "n1", plan);
+
+    let incident = story.only();
+    assert!(outage(&incident, "web").at_most_ms >= 37_000, "{incident:?}");
+}
+
+#[test]
+fn a_common_cause_is_one_incident_with_one_outage() {
+    let mut story = Story::new();
+    story.report_no_answer(60_000, Code::Condition);
+    let mark = story.add(60_010, Code::Attribute, "n1", &[]);
+    mark.action = "#avoid-app".into();
+    let mark = mark.id;
+
+    let plan = story.plan(60_020, &[mark]);
+    story.op(61_000, "stop", "app", "n1", plan);
+    story.report_no_answer(61_050, Code::ConditionEnded);
+    story.op(61_100, "stop", "ip", "n1", plan);
+    story.op(61_200, "start", "ip", "n2", plan);
+    story.op(62_000, "start", "app", "n2", plan);
+
+    for (time, code) in [(122_000, Code::Condition), (150_000, Code::ConditionEnded)] {
+        let event = story.add(time, code, "n2", &[]);
+        event.resource = "app".into();
+        event.action = NO_ANSWER.into();
+        event.duration_ms = 60_000;
+    }
+
+    let incident = story.only();
+    assert_eq!((incident.outages.len(), outage(&incident, "web").at_most_ms), (1, 103_000));
 }

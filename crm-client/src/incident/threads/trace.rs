@@ -6,7 +6,6 @@ use std::collections::{BTreeSet, HashMap};
 use crm_api::event::{Code, PreviousEnd};
 use crm_api::proto::Event;
 use crm_core::model::marks;
-use crm_core::model::status::history;
 
 use super::{Kind, Thread, Threads, blackout};
 use crate::incident::contact::Contacts;
@@ -383,11 +382,10 @@ impl<'a> Tracer<'_, 'a> {
             self.threads.is_failure(*thread)
                 && (transition.is_none() || *relation >= Relation::ConnectedService)
         });
-        // A service that fails its check is restarted by a reported failure.
-        let is_reported = fact.action == history::REPORTED_FAILURE;
-        let failed_check = self.recent_failure(&fact.resource, fact.time).filter(|thread| {
-            is_reported && self.log.facts[self.threads.get(*thread).root].is_unserved()
-        });
+        // A service that cannot serve is restarted by a reported failure, or its monitor finds that it was killed.
+        let failed_check = self
+            .recent_failure(&fact.resource, fact.time)
+            .filter(|thread| self.log.facts[self.threads.get(*thread).root].is_unserved());
         // The connection to a remote node has the name of that node.
         let known = consequence.map(|it| it.0).or(failed_check).or_else(|| {
             self.contacts.of_absent(&fact.resource).filter(|it| self.threads.is_failure(*it))

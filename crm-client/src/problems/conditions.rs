@@ -46,7 +46,7 @@ pub(super) fn with_details(problem: Problem, trouble: Trouble) -> Problem {
 /// A primary drops a peer whose disk has stalled, and cannot tell that from a broken link. The peer can.
 pub(super) fn blame_stalled_disks(all: &mut [Problem]) {
     let reporter = |problem: &Problem, code: &str| {
-        let condition = problem.condition.as_ref().filter(|it| it.code == code)?;
+        let condition = problem.condition.as_ref().filter(|condition| condition.code == code)?;
         Some((base(problem.subject.as_deref()?).to_owned(), condition.node.clone()))
     };
     let stalled: BTreeMap<String, String> =

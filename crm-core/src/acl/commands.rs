@@ -18,7 +18,8 @@ pub(super) const PRIVILEGED: [&str; 3] = [READINESS_COMMAND, checks::URL, checks
 pub fn defined_values<'a>(cib: &'a Element, attribute: &str) -> BTreeSet<&'a str> {
     let elements = cib.child("configuration").into_iter().flat_map(Element::descendants);
     let sets = elements.filter(|element| element.name() == "meta_attributes");
-    let pairs = sets.flat_map(Element::children).filter(|it| it.attr("name") == Some(attribute));
+    let pairs =
+        sets.flat_map(Element::children).filter(|pair| pair.attr("name") == Some(attribute));
     pairs.filter_map(|pair| pair.attr("value")).collect()
 }
 

@@ -97,7 +97,10 @@ fn continued(before: &[Status], status: Status, now: Option<i64>) -> Status {
 
 fn marks(all: &[Status]) -> Vec<String> {
     let stalls = all.iter().flat_map(|status| &status.stalls);
-    stalls.filter(|it| it.are_peers_working).map(|it| stall::mark(stall::MAJOR, it.minor)).collect()
+    stalls
+        .filter(|disk| disk.are_peers_working)
+        .map(|disk| stall::mark(stall::MAJOR, disk.minor))
+        .collect()
 }
 
 /// What one reading leaves to the next.
@@ -160,7 +163,9 @@ impl Follower {
                 SAMPLE_PERIOD
             };
             let may_have_changed = await_events(&mut events, period).await;
-            memory.settings.take_if(|it| may_have_changed || it.read_at.elapsed() >= IDLE_PERIOD);
+            memory
+                .settings
+                .take_if(|settings| may_have_changed || settings.read_at.elapsed() >= IDLE_PERIOD);
         }
     }
 

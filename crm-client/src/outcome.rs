@@ -22,6 +22,8 @@
 //! 4. A resource is held down: a shortfall.
 //! 5. Otherwise the change has succeeded, with a warning.
 //!
+//! Success also needs the first answer of each checked service that has started meanwhile.
+//!
 //! Finding a held-down resource can take several predictions, so it is tried only after step 3. If step 2 turns out to
 //! apply to that resource, the wait remembers this, and the following observations stop at step 2.
 
@@ -300,14 +302,14 @@ impl Client<'_> {
             let outages: Vec<&Problem> =
                 problems.iter().filter(|problem| goal.is_spoiled_by(problem)).collect();
             if outages.is_empty() {
-                return Ok(None);
+                return self.await_answers(before);
             }
 
             let earlier = Earlier::read(before)?;
             let observation =
                 Observation { earlier, cib: self.cib()?, problems: &problems, outages };
             match self.judge_outages(&observation, goal, &mut wait)? {
-                Decision::Reached => return Ok(None),
+                Decision::Reached => return self.await_answers(before),
                 Decision::Shortfall(reason) => return Ok(Some(reason)),
                 Decision::AwaitPromotion => std::thread::sleep(POLL),
                 Decision::ObserveAgain => {}

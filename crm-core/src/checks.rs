@@ -118,7 +118,8 @@ impl Check {
     /// None without any leaves.
     fn new(cluster: &Cluster, requests: Requests, leaves: &[RscIx]) -> Option<Check> {
         let resources = || leaves.iter().map(|&leaf| &cluster[leaf]);
-        let subject = resources().find(|it| may_answer(it)).or_else(|| resources().next())?;
+        let subject =
+            resources().find(|resource| may_answer(resource)).or_else(|| resources().next())?;
         let configured = subject.meta.get(TIMEOUT).and_then(milliseconds);
         let timeout = configured.map_or(DEFAULT_TIMEOUT, Duration::from_millis).max(MIN_TIMEOUT);
 
@@ -159,27 +160,46 @@ impl Check {
         cluster.top_of(self.parts[0][0])
     }
 
-    /// When the timeouts of the last starts and promotions on a node expire, in seconds of the epoch. The service has
-    /// until then for its first answer. None if the history has no such operation, as after a cleanup.
-    pub fn first_answer_due(&self, cluster: &Cluster, node: NodeIx) -> Option<i64> {
-        let mut deadlines = Vec::new();
+    /// The last start or promotion of its parts on a node. None if the history has no such operation, as after a cleanup.
+    pub fn start_on(&self, cluster: &Cluster, node: NodeIx) -> Option<Start> {
+        let mut starts = Vec::new();
+
         for leaf in self.instances_on(cluster, node)? {
             let histories = cluster[leaf].histories.iter().map(|&history| &cluster[history]);
-            for op in histories.filter(|history| history.node == node).flat_map(|it| &it.ops) {
+            let own_histories = histories.filter(|history| history.node == node);
+            for op in own_histories.flat_map(|history| &history.ops) {
                 if let Some(task @ (Task::Start | Task::Promote | Task::MigrateFrom)) = &op.task
-                    && let Some(began) = op.last_change
+                    && let Some(at_s) = op.last_change
                 {
-                    deadlines.push(began.saturating_add(op_timeout(cluster, leaf, task, 0) / 1000));
+                    let timeout_s = op_timeout(cluster, leaf, task, 0) / 1000;
+                    starts.push(Start { at_s, answer_due_s: at_s.saturating_add(timeout_s) });
                 }
             }
         }
-        deadlines.into_iter().max()
+
+        Some(Start {
+            at_s: starts.iter().map(|start| start.at_s).max()?,
+            answer_due_s: starts.iter().map(|start| start.answer_due_s).max()?,
+        })
     }
 
-    /// What a node has published about it.
+    /// What a node has published about it since the last start there.
     pub fn answer_on(&self, cluster: &Cluster, node: NodeIx) -> Option<Answer> {
-        Answer::parse(cluster[node].attr(&Answer::attribute(&self.subject))?)
+        let published = cluster[node].attr(&Answer::attribute(&self.subject))?;
+        let start = self.start_on(cluster, node);
+
+        let answers = [Answer::Good, Answer::Awaited, Answer::Missing];
+        answers.into_iter().find(|answer| answer.value(start) == published)
     }
+}
+
+/// A start of a checked service. The times are in seconds of the epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Start {
+    /// When its last operation began.
+    pub at_s: i64,
+    /// When the timeouts of its operations expire. The service has until then for its first answer.
+    pub answer_due_s: i64,
 }
 
 /// The result of a check on the node that runs the service. A node that has not asked, or cannot ask, publishes none.
@@ -204,17 +224,14 @@ impl Answer {
         attribute.strip_prefix(ANSWER_PREFIX)
     }
 
-    /// The value of that attribute.
-    pub fn as_str(self) -> &'static str {
-        match self {
+    /// The value of that attribute. It names the start, so that it does not count for a later one.
+    pub fn value(self, start: Option<Start>) -> String {
+        let word = match self {
             Answer::Good => "good",
             Answer::Awaited => "awaited",
             Answer::Missing => "missing",
-        }
-    }
-
-    fn parse(value: &str) -> Option<Answer> {
-        [Answer::Good, Answer::Awaited, Answer::Missing].into_iter().find(|it| it.as_str() == value)
+        };
+        start.map_or(word.to_string(), |start| format!("{word}@{}", start.at_s))
     }
 }
 

@@ -295,7 +295,10 @@ impl Driver {
             self.step(Input::Answers(answers))?;
         }
 
-        let Parts { events, observer, group, .. } = &mut self.parts;
+        let Parts { events, observer, group, checks, .. } = &mut self.parts;
+        if checks.take_regained_carrier() {
+            observer.repeat_readiness(self.started.elapsed());
+        }
         events.save_ledger(self.controller.observations().ledger());
         // A refused copy must not send alarms about the services of the real cluster.
         if !group.engine().is_refused()

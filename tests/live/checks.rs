@@ -30,6 +30,7 @@ const SCENES: &[Scene] = &[
     scene("a_hung_server_moves_and_its_outage_is_measured", hang),
     scene("a_common_cause_costs_one_move_and_ends_without_a_person", common_cause),
     scene("a_check_that_the_service_fails_is_refused", refusal),
+    scene("a_restart_succeeds_only_with_an_answer", restart),
     scene("a_group_takes_the_primary_of_its_data_along", stack),
     scene("the_second_crash_moves_the_service", crashes),
     Scene { needs: &["/usr/bin/ip"], ..scene("an_address_leaves_an_interface_that_is_down", link) },
@@ -84,7 +85,7 @@ fn hang(s: &Stage) -> Result<(), Failed> {
     assert_eq!(starts(s)?, [1, 1]);
 
     let incident: Value = serde_json::from_str(&s.sh("n2", "crm --json incident last")?)?;
-    stage::has(incident["title"].as_str().unwrap_or_default(), "web on n1: it fails its check")?;
+    stage::has(incident["title"].as_str().unwrap_or_default(), "web on n1: shop fails its check")?;
     assert!(incident["outages"][0]["at_most_ms"].as_u64() > Some(5000), "{incident}");
     Ok(())
 }
@@ -124,9 +125,28 @@ fn refusal(s: &Stage) -> Result<(), Failed> {
     refuses(s, "n2", &format!("crm {set} check-command false"), "does not pass this check on n1")?;
     s.sh("n1", "! crm configure show shop | grep -E 'check(-command)?='")?;
 
+    s.sh("n1", SET_CHECK)?;
+    let renumber = "crm resource param vip set ip 10.94.1.101";
+    refuses(s, "n1", renumber, "requests 10.94.1.100, which this change removes")?;
+    s.sh("n1", "crm -w configure filter 'sed s/10.94.1.100/10.94.1.101/'")?;
+    await_state(s, "up", "n1")?;
+
     s.sh("n2", &format!("crm -F {set} check 10.94.1.100"))?;
     until(s, "crm status | grep 'its check cannot be made'")?;
     await_state(s, "running", "n1")
+}
+
+fn restart(s: &Stage) -> Result<(), Failed> {
+    up(s)?;
+    s.sh("n1", SET_CHECK)?;
+    s.sh("n1", "crm configure op_defaults timeout=10s")?;
+
+    s.sh("n2", "crm resource restart web")?;
+    prints(s, "n2", "crm status", "Services up")?;
+
+    s.sh("n1", "echo 81 > /srv/port")?;
+    refuses(s, "n2", "crm resource restart web", "shop has not passed its check on n1")?;
+    await_state(s, "up", "n2")
 }
 
 fn stack(s: &Stage) -> Result<(), Failed> {
@@ -175,7 +195,7 @@ fn peer(s: &Stage) -> Result<(), Failed> {
 
     s.sh("n2", "ip route add unreachable 10.94.1.100")?;
     s.sh("n1", SET_CHECK)?;
-    until(s, "crm status | grep 'web on n2: it answers on n1, but not to this node'")?;
+    until(s, "crm status | grep 'web on n2: shop answers on n1, but not to its peer'")?;
     await_state(s, "up", "n1")?;
 
     s.sh("n2", "ip route del unreachable 10.94.1.100")?;

@@ -7,7 +7,7 @@ use crm_language::configuration::Configuration;
 use crate::client::Client;
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
-use crate::outcome::primitives_of;
+use crate::outcome::{in_force, primitives_of};
 use crate::problems::{self, Code, require_status};
 use crate::resources::names::{owner, targets};
 use crate::resources::restart::{Restart, are_over};
@@ -57,8 +57,12 @@ impl Client<'_> {
             return Err(Error::Failed(reason.help(help)));
         }
 
-        // The wait that follows reports them.
-        if self.settings.wait { Ok(()) } else { self.report_setbacks(&before) }
+        // The wait that follows does the same.
+        if self.settings.wait {
+            return Ok(());
+        }
+        in_force(self.await_answers(&before)?)?;
+        self.report_setbacks(&before)
     }
 
     fn prepare_restarts(&mut self, names: &[String]) -> Result<Vec<Restart>> {

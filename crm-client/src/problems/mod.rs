@@ -282,7 +282,7 @@ impl Assessment {
 
         // Each step reads the problems that the earlier ones have found.
         let mut problems = assessment.check_cluster(daemon, now, moment);
-        assessment.derive_services_and_excuse_stops(daemon, &mut problems);
+        assessment.derive_services_and_excuse_stops(daemon, now, &mut problems);
 
         // These checks need the present time and the members' reports. A file may have been recorded at any time.
         if let Some(daemon) = daemon {
@@ -333,6 +333,7 @@ impl Assessment {
     fn derive_services_and_excuse_stops(
         &mut self,
         daemon: Option<&Daemon>,
+        now: i64,
         problems: &mut [Problem],
     ) {
         if let Some(daemon) = daemon {
@@ -342,7 +343,7 @@ impl Assessment {
         }
 
         // This is the step that changes `problems`.
-        self.services = serving::all(self, daemon, problems);
+        self.services = serving::all(self, daemon, now, problems);
         // Sets a service to unknown if a weighted check of the VRRP router that places it fails on every node.
         vrrp::mark_services_unknown(self, daemon, problems);
     }

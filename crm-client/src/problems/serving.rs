@@ -142,12 +142,13 @@ fn node_with_failed_disk(trouble: Trouble) -> Option<String> {
 pub(super) fn all(
     assessment: &Assessment,
     daemon: Option<&Daemon>,
+    now: i64,
     problems: &mut [Problem],
 ) -> Vec<Service> {
     let intent = Intent::read(assessment, problems);
     intent.downgrade_problems(&assessment.schedule.plan, problems);
 
-    let judge = Judge::new(assessment, daemon, intent, problems);
+    let judge = Judge::new(assessment, daemon, now, intent, problems);
     let tops = assessment.cluster.top.iter();
     let mut services: Vec<Service> = tops.filter_map(|&top| judge.service(top)).collect();
 
@@ -201,6 +202,7 @@ impl<'a> Judge<'a> {
     fn new(
         assessment: &'a Assessment,
         daemon: Option<&'a Daemon>,
+        now: i64,
         intent: Intent,
         problems: &'a [Problem],
     ) -> Judge<'a> {
@@ -229,7 +231,12 @@ impl<'a> Judge<'a> {
             assessment,
             impairments: extend_to_drbd_users(impairments, &assessment.replicated),
             intent,
-            questions: Questions::new(&assessment.cib, cluster, daemon.map(|it| &it.observed)),
+            questions: Questions::new(
+                &assessment.cib,
+                cluster,
+                daemon.map(|daemon| &daemon.observed),
+                now,
+            ),
             histories,
             restarting_nodes: status::away(&assessment.cib).filter_map(NodeState::name).collect(),
             nodes_without_disk: troubles.into_iter().filter_map(node_with_failed_disk).collect(),

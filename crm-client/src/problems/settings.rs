@@ -11,8 +11,9 @@ use crm_core::cib::Element;
 use crm_core::model::status::{self, NodeState, history::base};
 use crm_core::rules::Moment;
 use crm_core::scalar::condition::{
-    FORWARDING_OFF, LOG_NOT_FLUSHED, NO_REAL_SERVER, PEER_UNREACHABLE, REPLICATION_DELAYED,
-    REPLICATION_FILTERED, SEMI_SYNC_OFF, Severity, TABLE_REFUSED, UNFIT_AS_PRIMARY, UNSAFE_SETTING,
+    FORWARDING_OFF, LOG_NOT_FLUSHED, NO_GREETING, NO_REAL_SERVER, PEER_UNREACHABLE,
+    REPLICATION_DELAYED, REPLICATION_FILTERED, SEMI_SYNC_OFF, Severity, TABLE_REFUSED,
+    UNFIT_AS_PRIMARY, UNSAFE_SETTING, VOLUME_STALLED,
 };
 use crm_language::Kind;
 use crm_language::configuration::{Configuration, Object};
@@ -101,8 +102,9 @@ fn unfit(cib: &Element, trouble: Trouble) -> Option<Unfit> {
 
 /// The members that a device is about to reset. The coordinator treats them as if in standby.
 fn awaiting_reset(state: &StateReply) -> Vec<Unfit> {
-    let is_online = |node: &str| state.members.iter().any(|it| it.name == node && it.online);
-    let fencings = state.fencing.iter().filter(|it| it.action != "on" && is_online(&it.target));
+    let is_online =
+        |node: &str| state.members.iter().any(|member| member.name == node && member.online);
+    let fencings = state.fencing.iter().filter(|job| job.action != "on" && is_online(&job.target));
 
     let unfit = |node: &str| Unfit {
         node: node.into(),
@@ -177,8 +179,10 @@ fn lossy_instance(cib: &Element, trouble: Trouble) -> Option<LossyInstance> {
     let is_lossy = match code.as_str() {
         LOG_NOT_FLUSHED | REPLICATION_DELAYED | REPLICATION_FILTERED | TABLE_REFUSED
         | UNFIT_AS_PRIMARY | UNSAFE_SETTING | SEMI_SYNC_OFF => true,
-        // The active director reports these as critical.
-        FORWARDING_OFF | NO_REAL_SERVER => severity == Severity::Warning,
+        // The active instance reports these as critical.
+        FORWARDING_OFF | NO_REAL_SERVER | NO_GREETING | VOLUME_STALLED => {
+            severity == Severity::Warning
+        }
         // The primary commits alone, which its replicas learn only at their next monitor.
         PEER_UNREACHABLE => {
             let primitive = cib.at(&["configuration", "resources"])?.find_id(&resource)?;

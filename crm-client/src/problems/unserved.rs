@@ -7,6 +7,7 @@ use super::{Assessment, Code, Problem};
 
 /// Adds the nodes that services are kept off, and explains a failed check that a move has not ended.
 pub(super) fn check(assessment: &Assessment, problems: &mut Vec<Problem>) {
+    let cluster = &*assessment.cluster;
     let marks = marks::all(&assessment.cib);
 
     for problem in problems.iter_mut() {
@@ -20,8 +21,11 @@ pub(super) fn check(assessment: &Assessment, problems: &mut Vec<Problem>) {
     }
 
     for Mark { resource, node, fault, .. } in marks.iter().filter(|mark| mark.kind == Kind::Avoid) {
+        let primitive = cluster.named(resource);
+        let name =
+            primitive.map_or(resource.as_str(), |leaf| &cluster[cluster.top_of(leaf)].xml_id);
         let text = format!(
-            "{resource} could not serve on {node} ({fault}), and runs there only if no other node can take it"
+            "{name} could not serve on {node} ({fault}), and runs there only if no other node can take it"
         );
         let help = format!("'crm resource cleanup {resource}' lets it return by itself");
         problems.push(Problem::new(Code::NodeAvoided, resource, text, help));

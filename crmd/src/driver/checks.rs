@@ -10,7 +10,6 @@ mod watch;
 
 use std::collections::BTreeMap;
 
-use crm_core::checks::Answer;
 use crm_core::cib::Version;
 use crm_core::rules::Moment;
 use crmd_core::controller::Controller;
@@ -51,6 +50,7 @@ pub struct Checks {
     surveyed: Option<Version>,
     is_surveying: bool,
     carriers: Carriers,
+    has_regained_carrier: bool,
     entries: BTreeMap<String, Entry>,
     last_number: u64,
     /// The CIB has checks, or an answer of this node that may have to be withdrawn.
@@ -67,6 +67,7 @@ impl Default for Checks {
             surveyed: None,
             is_surveying: false,
             carriers: Carriers::default(),
+            has_regained_carrier: false,
             entries: BTreeMap::new(),
             last_number: 0,
             has_answers: false,
@@ -130,7 +131,8 @@ impl Checks {
                 Some(true)
             }
             Done::Request(number, asker, reply) => {
-                let Some(entry) = self.entries.values_mut().find(|it| it.number == number) else {
+                let Some(entry) = self.entries.values_mut().find(|entry| entry.number == number)
+                else {
                     return Some(false);
                 };
                 entry.asker = Some(asker);
@@ -144,6 +146,7 @@ impl Checks {
 
     fn on_survey(&mut self, survey: Survey) {
         self.is_surveying = false;
+        self.has_regained_carrier |= self.carriers.lacks_more_than(&survey.carriers);
         self.carriers = survey.carriers;
         self.has_answers = survey.has_answers;
 
@@ -162,6 +165,11 @@ impl Checks {
         self.start_requests();
     }
 
+    /// Whether an address has regained its carrier since the last call.
+    pub(super) fn take_regained_carrier(&mut self) -> bool {
+        std::mem::take(&mut self.has_regained_carrier)
+    }
+
     /// What is wrong at present.
     pub(super) fn conditions(&self) -> Vec<Found> {
         let of_checks = self.entries.values().filter_map(|entry| entry.watch.condition());
@@ -169,10 +177,10 @@ impl Checks {
     }
 
     /// The answers of the services on this node, by subject; none if there is nothing to publish or withdraw.
-    pub(super) fn answers(&self) -> Option<BTreeMap<String, Answer>> {
+    pub(super) fn answers(&self) -> Option<BTreeMap<String, String>> {
         let entries = self.entries.iter();
-        let answers =
-            entries.filter_map(|(subject, it)| Some((subject.clone(), it.watch.answer()?)));
+        let answers = entries
+            .filter_map(|(subject, entry)| Some((subject.clone(), entry.watch.published()?)));
         self.has_answers.then(|| answers.collect())
     }
 }

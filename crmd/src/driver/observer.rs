@@ -13,6 +13,7 @@ use bytes::Bytes;
 use crm_api::event::Code;
 use crm_api::observation::{Duty, MAX_BYTES, NodeReport, Order, Output};
 use crm_api::proto::{Event, QuorumDevice};
+use crm_core::checks::Answer;
 use crm_lrm::Lrm;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Finding, Observation};
@@ -127,7 +128,8 @@ impl Observer {
     }
 
     pub(super) fn on_event(&mut self, event: &Event, now: Duration) {
-        if event.is_routine() {
+        // The answer to a check begins or ends an outage.
+        if event.is_routine() && Answer::subject_of(&event.action).is_none() {
             return;
         }
         self.task(Duty::Watch).schedule.note_change(now);
@@ -138,7 +140,7 @@ impl Observer {
         }
         // Its repair may have changed a file that the nodes compare.
         if event.code() == Some(Code::ConditionEnded) {
-            self.task(Duty::Readiness).schedule.note_change(now);
+            self.repeat_readiness(now);
         }
         let has_started =
             event.code() == Some(Code::Result) && event.action == "start" && !event.failed;
@@ -146,6 +148,11 @@ impl Observer {
         {
             self.devices.retry(now);
         }
+    }
+
+    /// Schedules the readiness checks, because something that they test may have been repaired.
+    pub(super) fn repeat_readiness(&mut self, now: Duration) {
+        self.task(Duty::Readiness).schedule.note_change(now);
     }
 
     pub(super) fn on_quorum(&mut self) {

@@ -7,7 +7,8 @@
 //! 2. Its MySQL agent is an *installed* one, and not the built-in one, so the state of the replica is not reported.
 //!    The same applies to a replica of Redis.
 //! 3. A [readiness check](crate::service::readiness) is inconclusive because of a fault.
-//! 4. Its copy of [replicated data](crate::replicas) has not started yet.
+//! 4. It has been moved away from there, because it could not serve.
+//! 5. Its copy of [replicated data](crate::replicas) has not started yet.
 //!
 //! A service without a doubt of its own inherits that of a service on which it depends. A missing monitor is a doubt
 //! too, and replaces any other.
@@ -15,6 +16,7 @@
 use std::collections::BTreeMap;
 
 use crm_core::agents::{Database, Facts, Manages};
+use crm_core::model::marks::{self, Kind, Mark};
 use crm_core::model::status::history::base;
 use crm_core::scalar::Implementation;
 use crm_core::scheduler::model::{Cluster, Role, RscIx, View as _};
@@ -54,6 +56,7 @@ pub(super) struct Doubt {
 /// takeover nodes and the checks.
 pub(super) fn by_service(assessment: &Assessment, now: i64) -> BTreeMap<String, Doubt> {
     let implementations = Implementations::of(&assessment.cib);
+    let marks = marks::all(&assessment.cib);
 
     let mut doubts = BTreeMap::new();
     for service in assessment.services.iter().filter(|service| service.is_running()) {
@@ -61,6 +64,7 @@ pub(super) fn by_service(assessment: &Assessment, now: i64) -> BTreeMap<String, 
             .or_else(|| unreported_replication(assessment, service, &implementations))
             .or_else(|| unreported_redis_replica(assessment, service))
             .or_else(|| inconclusive_check(assessment, service, now))
+            .or_else(|| avoided_node(&assessment.cluster, service, &marks))
             .or_else(|| unstarted_copy(assessment, service));
         if let Some(doubt) = doubt {
             doubts.insert(service.name.clone(), doubt);
@@ -81,6 +85,27 @@ pub(super) fn by_service(assessment: &Assessment, now: i64) -> BTreeMap<String, 
         );
     }
     doubts
+}
+
+/// A doubt if the service could not serve on a takeover node, unless an instance there shows that the fault has ended.
+fn avoided_node(cluster: &Cluster, service: &Service, marks: &[Mark]) -> Option<Doubt> {
+    let has_instance = |mark: &Mark| {
+        let instances = cluster.resources.iter().filter(|leaf| *leaf.xml_id == *mark.resource);
+        instances.flat_map(|leaf| &leaf.active_on).any(|&node| *cluster[node].name == *mark.node)
+    };
+
+    let mut bans = marks.iter().filter(|mark| mark.kind == Kind::Avoid);
+    let Mark { resource, node, fault, .. } = bans.find(|mark| {
+        service.has_part(&mark.resource)
+            && service.evidence.takeover_nodes.contains(&mark.node)
+            && !has_instance(mark)
+    })?;
+
+    Some(Doubt {
+        persistence: Persistence::UntilRepaired,
+        text: format!("it could not serve on {node} ({fault})"),
+        help: format!("if {node} is repaired, run 'crm resource cleanup {resource}'"),
+    })
 }
 
 /// The command that adds the first monitor that a service lacks.

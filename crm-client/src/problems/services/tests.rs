@@ -5,6 +5,7 @@ mod evidence;
 use crm_api::observation::{Check, FenceDefect, Need, NodeReport, Outcome, Unchecked};
 use crm_api::proto::{Member, StateReply};
 use crm_api::trouble::Trouble;
+use crm_core::checks::{self, Answer, Start};
 use crm_core::cib::{Element, parse};
 use crm_core::model::status::StatusMut;
 use crm_core::scalar::condition::Severity::{Notice, Warning};
@@ -106,10 +107,18 @@ impl Pair {
     }
 
     /// Gives `web` a check, for which n1 has published this answer.
-    fn check_web(mut self, answer: &str) -> Pair {
+    fn check_web(mut self, answer: Option<Answer>) -> Pair {
         let meta = "<meta_attributes id='w'><nvpair id='u' name='check' value='tcp://web:1'/></meta_attributes>";
         self.cib.find_id_mut("web").unwrap().push(parse(meta).unwrap());
-        self.attribute("n1", "#answer-db", answer)
+
+        let start = self.start_of_web();
+        let value = answer.map(|answer| answer.value(start));
+        self.attribute("n1", "#answer-db", &value.unwrap_or_default())
+    }
+
+    fn start_of_web(&self) -> Option<Start> {
+        let cluster = self.assess().cluster;
+        checks::all(&self.cib, &cluster)[0].start_on(&cluster, cluster.node_named("n1")?)
     }
 
     fn assess(&self) -> Assessment {
@@ -205,8 +214,9 @@ fn an_instance_that_would_take_over_with_a_loss_is_no_protection() {
         pair
     };
 
-    reporting("disk", "n2", "no-real-server", Warning)
-        .expect(EXPOSED, "condition-warning protection-lost");
+    for code in ["no-real-server", "no-greeting", "volume-stalled"] {
+        reporting("disk", "n2", code, Warning).expect(EXPOSED, "condition-warning protection-lost");
+    }
 
     reporting("disk", "n1", "unsafe-setting", Warning)
         .expect(EXPOSED, "condition-warning protection-lost");
@@ -247,7 +257,8 @@ fn a_peer_whose_disk_has_stalled_is_no_broken_link() {
     }
 
     let problems = pair.assess().problems;
-    let lost_peer = problems.iter().find(|it| it.text.contains(PEER_UNREACHABLE)).unwrap();
+    let lost_peer =
+        problems.iter().find(|problem| problem.text.contains(PEER_UNREACHABLE)).unwrap();
     assert_eq!(lost_peer.help, "the disk of n2 has stalled; repair that first");
 }
 
@@ -343,8 +354,17 @@ fn a_failed_fence_test_concerns_the_other_node() {
 
 #[test]
 fn a_service_is_only_running_until_it_has_answered() {
-    Pair::new().check_web("good").expect(UNTESTED, "");
-    Pair::new().check_web("").expect("running, failover untested", "");
+    Pair::new().check_web(Some(Answer::Good)).expect(UNTESTED, "");
+
+    // That answer is from an earlier start.
+    let pair = Pair::new().check_web(None).attribute("n1", "#answer-db", "good@7");
+    let started_at = pair.start_of_web().unwrap().at_s;
+    let states = [1, 60].map(|age| {
+        let assessment = Assessment::new(&pair.cib, Some(&pair.daemon), started_at + age);
+        let web = assessment.services.into_iter().find(|service| service.name == "web").unwrap();
+        (web.serving, web.answers)
+    });
+    assert_eq!(states, [(Serving::Down, false), (Serving::Up, false)]);
 
     let services = Pair::new().assess().services;
     let answering = services.iter().filter(|service| service.answers);
@@ -352,13 +372,14 @@ fn a_service_is_only_running_until_it_has_answered() {
 }
 
 #[test]
-fn an_avoided_node_still_protects_the_service() {
-    Pair::new().attribute("n2", "#avoid-db", "no-answer").expect(UNTESTED, "node-avoided");
+fn an_avoided_node_is_not_known_to_protect_the_service() {
+    let pair = Pair::new().attribute("n2", "#avoid-db", "no-answer");
+    pair.expect("up, protection unknown", "node-avoided protection-unknown");
 }
 
 #[test]
 fn an_outage_becomes_critical_whatever_its_reason() {
-    let mut pair = Pair::new().check_web("awaited");
+    let mut pair = Pair::new().check_web(Some(Answer::Awaited));
     pair.expect("down", "service-interrupted");
     pair.daemon.observed.bulletin.down_since.insert("web".into(), now() - LASTING_S);
     pair.expect("down", "service-down");

@@ -3,17 +3,20 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crm_core::agents::{Facts, Manages};
+use crm_core::agents::Facts;
 use crm_core::checks::{self, Answer, Check};
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, NodeIx, RscIx, View as _};
 use crm_lvs::probe::url::usual_scheme;
 
 use crate::service::Observed;
+use crate::service_checks::address_of;
+use crate::service_checks::first_answers::PUBLICATION_S;
 
 pub(super) struct Questions<'a> {
     cluster: &'a Cluster,
     observed: Option<&'a Observed>,
+    now: i64,
     /// By top-level resource.
     checks: BTreeMap<RscIx, Vec<Check>>,
 }
@@ -23,6 +26,7 @@ impl<'a> Questions<'a> {
         cib: &Element,
         cluster: &'a Cluster,
         observed: Option<&'a Observed>,
+        now: i64,
     ) -> Questions<'a> {
         let mut by_service: BTreeMap<RscIx, Vec<Check>> = BTreeMap::new();
         if checks::are_configured(cib) {
@@ -30,7 +34,7 @@ impl<'a> Questions<'a> {
                 by_service.entry(check.service(cluster)).or_default().push(check);
             }
         }
-        Questions { cluster, observed, checks: by_service }
+        Questions { cluster, observed, now, checks: by_service }
     }
 
     /// Whether a service has answered all its checks or, if it has none, a monitor asks it.
@@ -50,8 +54,16 @@ impl<'a> Questions<'a> {
 
     /// Whether a primitive has not yet given the first answer after its start on a node.
     pub fn is_awaited(&self, primitive: &str, node: NodeIx) -> bool {
+        let is_new = |check: &Check| {
+            let start = check.start_on(self.cluster, node);
+            start.is_some_and(|start| self.now.abs_diff(start.at_s) <= PUBLICATION_S)
+        };
+
         let mut own = self.checks.values().flatten().filter(|check| check.subject == primitive);
-        own.any(|check| check.answer_on(self.cluster, node) == Some(Answer::Awaited))
+        own.any(|check| match check.answer_on(self.cluster, node) {
+            Some(answer) => answer == Answer::Awaited,
+            None => self.observed.is_some() && is_new(check),
+        })
     }
 
     /// The command that adds a check to a service which has an address and a program, and which nothing asks. It has
@@ -64,10 +76,7 @@ impl<'a> Questions<'a> {
             return None;
         }
 
-        let is_address =
-            |leaf: &RscIx| Facts::of(&cluster[*leaf].agent).manages == Manages::Address;
-        let params = cluster.params(leaves.iter().copied().find(is_address)?, None);
-        let host = match params.get("ip")?.parse().ok()? {
+        let host = match leaves.iter().find_map(|&leaf| address_of(cluster, leaf))? {
             IpAddr::V4(address) => address.to_string(),
             IpAddr::V6(address) => format!("[{address}]"),
         };

@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use crm_api::proto;
 use crm_api::trouble::Trouble;
-use crm_core::checks::Answer;
 use crm_core::cib::{Element, Version};
 use crm_core::model::status::holds::Lease;
 use crm_core::model::status::{self, NodeState, ticket_changes};
@@ -172,7 +171,7 @@ pub enum Input {
     /// The problems that the driver has found on this machine have changed. This is the complete new list.
     Troubles(Vec<Trouble>),
     /// The present results of the checks of the services on this node, by subject.
-    Answers(BTreeMap<String, Answer>),
+    Answers(BTreeMap<String, String>),
     /// This node's observer has a report for all members.
     Observed(Box<crm_messaging::proto::peer::Observation>),
     /// How busy this machine is.

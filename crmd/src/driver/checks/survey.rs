@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crm_core::agents::{Facts, Manages};
-use crm_core::checks::{self, Answer, Check, Requests};
+use crm_core::checks::{self, Answer, Check, Requests, Start};
 use crm_core::cib::Element;
 use crm_core::model::status;
 use crm_core::rules::Moment;
@@ -19,8 +19,8 @@ use crate::driver::conditions::Found;
 /// In which capacity a node asks a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It runs the service, which has until this time for its first answer, in seconds of the epoch.
-    Host { first_answer_due: Option<i64> },
+    /// It runs the service.
+    Host { start: Option<Start> },
     /// This other node runs the service, and gets answers.
     Client { host: String },
 }
@@ -29,6 +29,8 @@ pub enum Role {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Duty {
     pub subject: String,
+    /// The ID of the top-level resource.
+    pub service: String,
     pub requests: Requests,
     pub timeout: Duration,
     pub role: Role,
@@ -70,7 +72,7 @@ impl Survey {
     /// `known` are the carriers that have not changed since they were read.
     pub fn take(cib: &Element, node: &str, now: Moment, known: &Carriers) -> Survey {
         let mut published =
-            status::node_named(cib, node).into_iter().flat_map(|it| it.attributes());
+            status::node_named(cib, node).into_iter().flat_map(|state| state.attributes());
         let has_answers = published.any(|(name, _)| Answer::subject_of(name).is_some());
         let mut survey = Survey { has_answers, ..Survey::without_duties(now) };
         if !checks::are_configured(cib) && !has_addresses(cib) {
@@ -95,14 +97,13 @@ impl Survey {
 }
 
 fn duty(cluster: &Cluster, node: NodeIx, check: Check) -> Option<Duty> {
+    let subject = check.subject.clone();
+    let service = cluster[check.service(cluster)].xml_id.to_string();
+    let timeout = check.timeout;
+
     if check.is_due_on(cluster, node) {
-        let role = Role::Host { first_answer_due: check.first_answer_due(cluster, node) };
-        return Some(Duty {
-            subject: check.subject,
-            requests: check.requests,
-            timeout: check.timeout,
-            role,
-        });
+        let role = Role::Host { start: check.start_on(cluster, node) };
+        return Some(Duty { subject, service, requests: check.requests, timeout, role });
     }
 
     // A command may work only beside the service.
@@ -110,7 +111,7 @@ fn duty(cluster: &Cluster, node: NodeIx, check: Check) -> Option<Duty> {
     let host =
         check.hosts(cluster).find(|&host| check.answer_on(cluster, host) == Some(Answer::Good))?;
     let role = Role::Client { host: cluster[host].name.to_string() };
-    let duty = Duty { subject: check.subject, requests, timeout: check.timeout, role };
+    let duty = Duty { subject, service, requests, timeout, role };
     (!cluster[node].maintenance).then_some(duty)
 }
 
@@ -154,6 +155,11 @@ fn carrier_fault(address: &Address) -> Option<String> {
 }
 
 impl Carriers {
+    /// Whether more addresses lack a carrier than in `later`.
+    pub fn lacks_more_than(&self, later: &Carriers) -> bool {
+        self.0.values().flatten().count() > later.0.values().flatten().count()
+    }
+
     /// One for each resource whose address has no carrier. On a standby, it only keeps the service from moving here.
     pub fn conditions(&self) -> Vec<Found> {
         let mut by_resource = BTreeMap::new();

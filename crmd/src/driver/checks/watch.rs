@@ -32,8 +32,10 @@ impl Watch {
     /// `now_s` is in seconds of the epoch.
     pub fn new(duty: Duty, now_s: i64) -> Watch {
         let grace_s = match duty.role {
-            Role::Host { first_answer_due: Some(due) } => u32::try_from(due - now_s).unwrap_or(0),
-            Role::Host { first_answer_due: None } | Role::Client { .. } => 0,
+            Role::Host { start: Some(start) } => {
+                u32::try_from(start.answer_due_s - now_s).unwrap_or(0)
+            }
+            Role::Host { start: None } | Role::Client { .. } => 0,
         };
         Watch { duty, grace_s: Some(grace_s), silent_s: 0, since_request_s: None, last_reply: None }
     }
@@ -86,7 +88,13 @@ impl Watch {
         can_ask && self.silent_s > self.tolerance_s()
     }
 
-    /// What the host of the service publishes.
+    /// The value of the attribute with the answer.
+    pub fn published(&self) -> Option<String> {
+        let Role::Host { start } = self.duty.role else { return None };
+        Some(self.answer()?.value(start))
+    }
+
+    /// The result on the host of the service.
     pub fn answer(&self) -> Option<Answer> {
         let Role::Host { .. } = self.duty.role else { return None };
 
@@ -101,42 +109,65 @@ impl Watch {
     }
 
     pub fn condition(&self) -> Option<Found> {
-        let subject = &self.duty.subject;
-        let reason = match &self.last_reply {
-            Some(Reply::Bad(reason)) => reason,
-            _ => "the request is not answered",
-        };
+        let resource = self.duty.subject.clone();
+        if self.has_failed() {
+            let delay_s = Some(self.tolerance_s());
+            return Some(Found { resource, condition: self.failure(), delay_s });
+        }
 
-        let condition = match (&self.duty.role, &self.last_reply) {
-            (Role::Host { .. }, Some(Reply::Unusable(reason))) => {
+        let Role::Host { .. } = self.duty.role else { return None };
+        let is_late = u64::from(self.silent_s) > self.duty.timeout.as_secs();
+        let condition = match &self.last_reply {
+            Some(Reply::Unusable(reason)) => {
                 let text = format!("its check cannot be made: {reason}");
                 let advice =
                     "correct the meta attribute check, or the name resolution on that node";
-                return Some(
-                    (
-                        subject.clone(),
-                        Condition::new(Severity::Warning, "check-unusable", text, advice),
-                    )
-                        .into(),
-                );
+                Condition::new(Severity::Warning, "check-unusable", text, advice)
             }
-            _ if !self.has_failed() => return None,
-            (Role::Host { .. }, _) => {
-                let text = format!("it fails its check ({reason})");
+            _ if is_late => {
+                let text =
+                    format!("{} has not passed its check yet: {}", self.name(), self.reason());
+                let advice = "it has until the end of its start timeout; read its log on that node";
+                Condition::new(Severity::Notice, "answer-awaited", text, advice)
+            }
+            _ => return None,
+        };
+        Some((resource, condition).into())
+    }
+
+    fn failure(&self) -> Condition {
+        let subject = &self.duty.subject;
+        let reason = self.reason();
+
+        match &self.duty.role {
+            Role::Host { .. } => {
+                let text = format!("{} fails its check: {reason}", self.name());
                 let advice = format!(
                     "read the service's log on that node; 'crm why {subject}' shows where else it can run"
                 );
                 Condition::new(Severity::Critical, NO_ANSWER, text, advice)
             }
-            (Role::Client { host }, _) => {
-                let text = format!("it answers on {host}, but not to this node ({reason})");
+            Role::Client { host } => {
+                let text =
+                    format!("{} answers on {host}, but not to its peer: {reason}", self.name());
                 let advice = format!(
-                    "clients may not reach it either: check the firewall and the routes of {host} and of this node"
+                    "clients may not reach it either: check the firewall and the routes of {host} and of that peer"
                 );
                 Condition::new(Severity::Warning, "unreachable-for-peer", text, advice)
             }
-        };
-        Some(Found { resource: subject.clone(), condition, delay_s: Some(self.tolerance_s()) })
+        }
+    }
+
+    /// What a text calls the service. In a group, the fault may be in any member.
+    fn name(&self) -> &str {
+        if self.duty.service == self.duty.subject { "it" } else { &self.duty.service }
+    }
+
+    fn reason(&self) -> &str {
+        match &self.last_reply {
+            Some(Reply::Bad(reason)) => reason,
+            _ => "the request is not answered",
+        }
     }
 }
 
@@ -144,14 +175,22 @@ impl Watch {
 mod tests {
     use std::time::Duration;
 
-    use crm_core::checks::Requests;
+    use crm_core::checks::{Requests, Start};
 
     use super::*;
+
+    const STARTED: Role = Role::Host { start: Some(Start { at_s: 1000, answer_due_s: 1060 }) };
 
     fn watch(role: Role) -> Watch {
         let timeout = Duration::from_secs(10);
         Watch::new(
-            Duty { subject: "web".into(), requests: Requests::default(), timeout, role },
+            Duty {
+                subject: "web".into(),
+                service: "shop".into(),
+                requests: Requests::default(),
+                timeout,
+                role,
+            },
             1000,
         )
     }
@@ -180,7 +219,7 @@ mod tests {
 
     #[test]
     fn a_service_fails_after_its_timeout_without_a_good_answer_and_recovers_with_one() {
-        let mut watch = watch(Role::Host { first_answer_due: Some(1060) });
+        let mut watch = watch(STARTED);
         assert_eq!(run(&mut watch, 21, &Reply::Good), 11);
 
         run(&mut watch, 10, &refused());
@@ -197,7 +236,7 @@ mod tests {
 
     #[test]
     fn a_request_that_never_ends_is_no_good_answer() {
-        let mut watch = watch(Role::Host { first_answer_due: None });
+        let mut watch = watch(Role::Host { start: None });
         run(&mut watch, 1, &Reply::Good);
 
         (0..11).for_each(|_| watch.tick());
@@ -206,17 +245,22 @@ mod tests {
 
     #[test]
     fn the_first_answer_may_take_the_rest_of_the_start_timeout() {
-        let mut watch = watch(Role::Host { first_answer_due: Some(1060) });
+        let mut watch = watch(STARTED);
 
-        run(&mut watch, 60, &refused());
-        assert_eq!((watch.answer(), code(&watch)), (Some(Answer::Awaited), None));
+        run(&mut watch, 10, &refused());
+        assert_eq!((watch.published(), code(&watch)), (Some("awaited@1000".into()), None));
+
+        run(&mut watch, 50, &refused());
+        assert_eq!(watch.answer(), Some(Answer::Awaited));
+        let text = watch.condition().unwrap().condition.text;
+        assert_eq!(text, "shop has not passed its check yet: no connection");
         run(&mut watch, 1, &refused());
         assert_eq!(watch.answer(), Some(Answer::Missing));
     }
 
     #[test]
     fn a_check_that_cannot_be_made_is_neither_an_answer_nor_a_fault() {
-        let mut watch = watch(Role::Host { first_answer_due: None });
+        let mut watch = watch(Role::Host { start: None });
 
         run(&mut watch, 100, &Reply::Unusable("shop cannot be resolved".into()));
         assert_eq!((watch.answer(), code(&watch)), (None, Some("check-unusable".into())));

@@ -182,8 +182,10 @@ impl Acting {
         self.remedied_at.retain(|_, at| now < *at + MEMORY);
 
         let mut complaints = crashes;
-        complaints.extend(faults.complaints().filter(|(due, _)| *due <= now).map(|(_, it)| it));
-        self.staying.retain(|place| complaints.iter().any(|it| it.place == *place));
+        complaints.extend(
+            faults.complaints().filter(|(due, _)| *due <= now).map(|(_, complaint)| complaint),
+        );
+        self.staying.retain(|place| complaints.iter().any(|complaint| complaint.place == *place));
         if complaints.is_empty()
             && marks::all(cx.document()).is_empty()
             && self.remedied_at.is_empty()
@@ -316,12 +318,14 @@ fn forget_failures(outlook: &Outlook<'_>, mark: &Mark, out: &mut Outbox) {
 /// Sends all changes in one message, so that no plan sees only some of them.
 fn send_edit(edit: &Edit, out: &mut Outbox) {
     let removed = edit.removed.iter().map(|mark| change(&mark.node, mark.attribute(), None));
-    let added = edit.added.iter().map(|it| change(&it.node, it.attribute(), Some(&it.fault)));
+    let added =
+        edit.added.iter().map(|mark| change(&mark.node, mark.attribute(), Some(&mark.fault)));
     send_changes(removed.chain(added).collect(), out);
 }
 
-/// Brings this node's attributes into line with the results of its checks, which are given by subject.
-pub fn publish_answers(cx: &Context, answers: &BTreeMap<String, Answer>, out: &mut Outbox) {
+/// Brings this node's attributes into line with the results of its checks, whose [values](Answer::value) are given by
+/// subject.
+pub fn publish_answers(cx: &Context, answers: &BTreeMap<String, String>, out: &mut Outbox) {
     let Some(state) = status::node_state(cx.document(), cx.local()).filter(|_| cx.is_in_sync())
     else {
         return;
@@ -335,7 +339,7 @@ pub fn publish_answers(cx: &Context, answers: &BTreeMap<String, Answer>, out: &m
 
     let mut changes = Vec::new();
     for subject in subjects {
-        let value = answers.get(subject).map(|answer| answer.as_str());
+        let value = answers.get(subject).map(String::as_str);
         if value != published.get(subject).copied() {
             changes.push(change(&cx.local_name(), Answer::attribute(subject), value));
         }

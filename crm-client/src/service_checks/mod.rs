@@ -1,12 +1,17 @@
 //! Tries a new check before it is committed, because the cluster would move or restart a service that fails it.
 
+pub(crate) mod first_answers;
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use crm_api::proto::{CommandRequest, FileCopy};
 use crm_api::topic::{MAX_URL_TIMEOUT_MS, Topic};
+use crm_core::agents::{Facts, Manages};
 use crm_core::checks::{self, Check};
 use crm_core::cib::Element;
-use crm_core::scheduler::model::Cluster;
+use crm_core::scheduler::model::{Cluster, RscIx, View as _};
 use crm_lvs::probe::url::Target;
 
 use crate::access::AccessError;
@@ -22,8 +27,50 @@ fn checks_of(cib: &Element) -> Option<(Cluster, Vec<Check>)> {
     Some((cluster, checks))
 }
 
+/// The addresses of the cluster's resources.
+fn addresses(cluster: &Cluster) -> BTreeSet<IpAddr> {
+    let leaves = cluster.top.iter().flat_map(|&top| cluster.leaves(top));
+    leaves.filter_map(|leaf| address_of(cluster, leaf)).collect()
+}
+
+/// The address that a primitive configures, if it does.
+pub(crate) fn address_of(cluster: &Cluster, leaf: RscIx) -> Option<IpAddr> {
+    let resource = &cluster[leaf];
+    if resource.orphan || Facts::of(&resource.agent).manages != Manages::Address {
+        return None;
+    }
+    cluster.params(leaf, None).get("ip")?.parse().ok()
+}
+
+/// The host in the URL of a check, unless that is a name.
+fn requested_address(check: &Check) -> Option<IpAddr> {
+    let target = Target::parse(check.requests.url.as_deref()?).ok()?;
+    target.host.trim_matches(['[', ']']).parse().ok()
+}
+
+/// Refuses a change that leaves a check without the address that it requests.
+fn refuse_orphaned_checks(
+    cluster: &Cluster,
+    checks: &[Check],
+    removed: &BTreeSet<IpAddr>,
+) -> Result<()> {
+    for check in checks {
+        if let Some(address) = requested_address(check).filter(|address| removed.contains(address))
+        {
+            let service = &cluster[check.service(cluster)].xml_id;
+            let text = format!(
+                "not committed: the check of {service} requests {address}, which this change removes"
+            );
+            let help = "change both together with 'crm configure edit'";
+            return Err(Reason::new(text).help(help).into());
+        }
+    }
+    Ok(())
+}
+
 impl Client<'_> {
-    /// Refuses a new check that is not valid, or that a running service does not pass.
+    /// Refuses a new check that is not valid or that a running service does not pass, and the removal of an address that
+    /// a check requests.
     pub(crate) fn refuse_failing_checks(&mut self, commit: Commit<'_>) -> Result<()> {
         let mut wanted = commit.base.clone();
         *wanted.child_or_insert("configuration") = commit.wanted.root().clone();
@@ -32,13 +79,24 @@ impl Client<'_> {
         }
 
         let Some((cluster, mut added)) = checks_of(&wanted) else { return Ok(()) };
-        if let Some((_, existing)) = checks_of(commit.base) {
+        if let Some((earlier, existing)) = checks_of(commit.base) {
+            let old_addresses = addresses(&earlier);
+            let new_addresses = addresses(&cluster);
+            let removed = &old_addresses - &new_addresses;
+            refuse_orphaned_checks(&cluster, &added, &removed)?;
+
             let is_known = |new: &Check| {
                 existing
                     .iter()
                     .any(|old| old.subject == new.subject && old.requests == new.requests)
             };
-            added.retain(|check| !is_known(check));
+            // Nothing answers at an address before it has been committed.
+            let needs_new_address = |check: &Check| {
+                requested_address(check).is_some_and(|address| {
+                    new_addresses.contains(&address) && !old_addresses.contains(&address)
+                })
+            };
+            added.retain(|check| !is_known(check) && !needs_new_address(check));
         }
 
         for check in added {

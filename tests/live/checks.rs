@@ -108,6 +108,9 @@ fn common_cause(s: &Stage) -> Result<(), Failed> {
     on_both("rm /srv/broken")?;
     await_state(s, "up", "n2")?;
     assert_eq!(starts(s)?, [1, 2]);
+
+    let incidents = s.sh("n1", "crm incident")?;
+    assert_eq!(incidents.matches("fails its check").count(), 1, "{incidents}");
     Ok(())
 }
 

@@ -139,7 +139,7 @@ fn continue_outages(log: &Log<'_>, threads: &mut Threads<'_>, pieces: &mut [Piec
         let (from, mut until) = piece.gap.possible;
 
         if let Some(&(Origin::Thread(earlier), end)) = latest.get(&piece.gap.service)
-            && from <= end
+            && from <= end.saturating_add(LAG_MS)
             && threads.is_failure(earlier)
         {
             until = until.max(end);

@@ -53,6 +53,7 @@ pub fn find<'a>(
         let from = last_answer.saturating_sub(LAG_MS).max(up_since);
         let until = reported_end.min(life_end);
         let certain_from = if fact.duration == 0 { fact.time } else { last_answer + LAG_MS / 2 };
+        let certain_from = certain_from.max(from);
         let certain_until = match reported_end {
             OPEN => life_end,
             _ if life_end <= reported_end => life_end,

@@ -101,6 +101,11 @@ impl<'a> Tracer<'_, 'a> {
                 self.failures.insert(&fact.event.resource, at);
                 thread
             }
+            // A monitor that gives up on a hung server ends the condition just before it fails.
+            Code::ConditionEnded if let Some(thread) = self.ended_fault(fact) => {
+                self.failures.insert(&fact.event.resource, at);
+                thread
+            }
             Code::Attribute if let Some(thread) = self.fault_behind_mark(fact) => thread,
             Code::Condition
             | Code::ConditionEnded
@@ -219,6 +224,16 @@ impl<'a> Tracer<'_, 'a> {
         let failure = *self.failures.get(resource)?;
         let is_recent = self.log.facts[failure].time + REACTION_MS >= time;
         self.threads.of_event(failure).filter(|_| is_recent)
+    }
+
+    /// The thread of the condition that a fact ends, if that was the newest failure of its resource.
+    fn ended_fault(&self, end: &Fact<'_>) -> Option<usize> {
+        let at = *self.failures.get(end.event.resource.as_str())?;
+        let report = &self.log.facts[at];
+        let is_same =
+            report.is_unserved() && report.node == end.node && report.action == end.action;
+
+        self.threads.of_event(at).filter(|_| is_same)
     }
 
     /// A restart from which a node has not returned is a failure of that node.

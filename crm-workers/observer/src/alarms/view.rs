@@ -7,6 +7,7 @@ use crm_client::incident::Incident;
 use crm_client::problems::{Assessment, Code, Problem};
 use crm_client::service::{Observed, Service, is_monitored};
 use crm_core::acl::{READINESS_COMMAND, defined_values};
+use crm_core::checks::{self, Answer};
 use crm_core::model::status::{self, NodeState};
 use crm_core::scheduler::model::{NodeIx, View as _};
 
@@ -133,12 +134,18 @@ fn instances(assessment: &Assessment) -> BTreeMap<String, BTreeSet<String>> {
     let cluster = &*assessment.cluster;
     let clones = cluster.top.iter().filter(|&&top| cluster[top].clone_data().is_some());
 
+    let checks = checks::all(&assessment.cib, cluster);
+
     let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for leaf in clones.flat_map(|&clone| cluster.leaves(clone)) {
         let instance = &cluster[leaf];
+        let check = checks.iter().find(|check| check.subject == *instance.xml_id);
+        let is_awaited = |node| {
+            check.is_some_and(|check| check.answer_on(cluster, node) == Some(Answer::Awaited))
+        };
         let works_on = |node: &&NodeIx| {
             let is_sound = !instance.failed && !instance.start_pending && !cluster[**node].unclean;
-            is_sound && is_monitored(cluster, leaf, **node)
+            is_sound && is_monitored(cluster, leaf, **node) && !is_awaited(**node)
         };
 
         let nodes = instance.active_on.iter().filter(works_on);

@@ -83,6 +83,15 @@ impl Watch {
         }
     }
 
+    /// How long the outage has lasted when the check fails. Without a first answer, it reaches back to the start.
+    fn outage_s(&self) -> u32 {
+        let since_start_s = match (&self.duty.role, self.grace_s) {
+            (Role::Host { start: Some(start) }, Some(1..)) => start.answer_due_s - start.at_s,
+            _ => 0,
+        };
+        self.tolerance_s().max(u32::try_from(since_start_s).unwrap_or(0))
+    }
+
     fn has_failed(&self) -> bool {
         let can_ask = !matches!(self.last_reply, Some(Reply::Unusable(_) | Reply::NotForClients));
         can_ask && self.silent_s > self.tolerance_s()
@@ -111,7 +120,7 @@ impl Watch {
     pub fn condition(&self) -> Option<Found> {
         let resource = self.duty.subject.clone();
         if self.has_failed() {
-            let delay_s = Some(self.tolerance_s());
+            let delay_s = Some(self.outage_s());
             return Some(Found { resource, condition: self.failure(), delay_s });
         }
 

@@ -111,6 +111,9 @@ fn common_cause(s: &Stage) -> Result<(), Failed> {
 
     let incidents = s.sh("n1", "crm incident")?;
     assert_eq!(incidents.matches("fails its check").count(), 1, "{incidents}");
+
+    let incident: Value = serde_json::from_str(&s.sh("n2", "crm --json incident last")?)?;
+    assert!(incident["outages"][0]["at_most_ms"].as_u64() > Some(25_000), "{incident}");
     Ok(())
 }
 

@@ -392,7 +392,7 @@ impl<'a> Judge<'a> {
             return State::down(format!("{id} on {host}: {reason}"));
         }
         if self.questions.is_awaited(id, node) {
-            return State::down(format!("{id} has not answered its check on {host} yet"));
+            return State::down(format!("it has not passed its check on {host} yet"));
         }
         if self.nodes_without_disk.contains(host) {
             return State::unknown(format!("the disk of {host} cannot be written"));

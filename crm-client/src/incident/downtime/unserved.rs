@@ -14,6 +14,8 @@ use crate::incident::types::OutageKind;
 
 /// How long a node may take to notice a change: the interval of a check, and one tick of its daemon.
 const LAG_MS: u64 = 3000;
+/// A condition also ends when its monitor is canceled, which precedes the stop or the demotion by up to this time.
+const RECOVERY_MS: u64 = 20_000;
 
 /// The period of each such condition. It reaches back to the last good answer.
 pub fn find<'a>(
@@ -38,9 +40,22 @@ pub fn find<'a>(
         let node = fact.subject();
         let Some(part) = catalog.part_of(&fact.resource) else { continue };
         let mut own_lives = lives.iter().filter(|life| life.part == part && life.node == node);
-        let Some(life) = own_lives.rfind(|life| life.active_from <= fact.time) else { continue };
+        // The bounds of a quick restart can reach back before the report that has caused it.
+        let precedes = |life: &&Life<'_>| {
+            life.active_from <= fact.time && life.begun_by.is_none_or(|start| start < at)
+        };
+        let Some(life) = own_lives.rfind(precedes) else { continue };
         // A former primary that hangs as a replica keeps nobody from being served.
         if life.end.is_some_and(|end| end.at.latest_ms.saturating_add(LAG_MS) < fact.time) {
+            continue;
+        }
+
+        // A clone is up while it has another instance. If that fails too, the coordinator records the outage.
+        let serves_elsewhere = |other: &Life<'_>| {
+            let (from, until) = other.certain();
+            other.part == part && other.node != node && (from..until).contains(&fact.time)
+        };
+        if lives.iter().any(serves_elsewhere) {
             continue;
         }
 
@@ -51,7 +66,8 @@ pub fn find<'a>(
 
         let last_answer = fact.time.saturating_sub(fact.duration);
         let from = last_answer.saturating_sub(LAG_MS).max(up_since);
-        let until = reported_end.min(life_end);
+        let is_stopped_next = life_end <= reported_end.saturating_add(RECOVERY_MS);
+        let until = if is_stopped_next { life_end } else { reported_end };
         let certain_from = if fact.duration == 0 { fact.time } else { last_answer + LAG_MS / 2 };
         let certain_from = certain_from.max(from);
         let certain_until = match reported_end {
@@ -60,12 +76,15 @@ pub fn find<'a>(
             _ => reported_end.saturating_sub(LAG_MS),
         };
 
+        // A service that has never answered counts as down from its start.
+        let noticed = if from == up_since && fact.duration > 0 { from } else { fact.time };
+
         let service = catalog.service_at(part, fact.time);
         gaps.extend((from < until).then(|| Gap {
             certain: Vec::from_iter(
                 (certain_from < certain_until).then_some((certain_from, certain_until)),
             ),
-            noticed: Some(fact.time),
+            noticed: Some(noticed),
             from: BTreeSet::from([node]),
             ..Gap::new(service, OutageKind::Down, (from, until), at)
         }));

@@ -56,13 +56,13 @@ fn the_silence_of_a_server_counts_and_its_failed_monitor_is_the_same_incident() 
     report.action = NO_GREETING.into();
     report.duration_ms = 30_000;
 
-    let failure = story.fail(65_000, "monitor", "app", "n1", 0);
-    let plan = story.plan(65_020, &[failure]);
-    story.op(66_000, "stop", "app", "n1", plan);
-    story.op(67_000, "start", "app", "n1", plan);
+    let failure = story.fail(95_000, "monitor", "app", "n1", 0);
+    let plan = story.plan(95_020, &[failure]);
+    story.op(96_000, "stop", "app", "n1", plan);
+    story.op(97_000, "start", "app", "n1", plan);
 
     let incident = story.only();
-    assert!(outage(&incident, "web").at_most_ms >= 37_000, "{incident:?}");
+    assert!(outage(&incident, "web").at_most_ms >= 67_000, "{incident:?}");
 }
 
 #[test]

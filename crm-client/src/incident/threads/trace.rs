@@ -220,9 +220,13 @@ impl<'a> Tracer<'_, 'a> {
     /// The thread of a failure of a resource, if it is so recent that the coordinator's rule may still act on it.
     fn recent_failure(&self, resource: &str, time: u64) -> Option<usize> {
         const REACTION_MS: u64 = 30_000;
+        /// For a condition that has not ended: a monitor gives up on a hung server only at its timeout.
+        const HANG_MS: u64 = 300_000;
 
         let failure = *self.failures.get(resource)?;
-        let is_recent = self.log.facts[failure].time + REACTION_MS >= time;
+        let fact = &self.log.facts[failure];
+        let window_ms = if fact.is_unserved() { HANG_MS } else { REACTION_MS };
+        let is_recent = fact.time + window_ms >= time;
         self.threads.of_event(failure).filter(|_| is_recent)
     }
 

@@ -19,6 +19,7 @@ use crm_core::agents::{Database, Facts, Manages};
 use crm_core::model::marks::{self, Kind, Mark};
 use crm_core::model::status::history::base;
 use crm_core::scalar::Implementation;
+use crm_core::scalar::condition::{NO_GREETING, VOLUME_STALLED};
 use crm_core::scheduler::model::{Cluster, Role, RscIx, View as _};
 
 use crate::describe::node_list;
@@ -87,18 +88,20 @@ pub(super) fn by_service(assessment: &Assessment, now: i64) -> BTreeMap<String, 
     doubts
 }
 
-/// A doubt if the service could not serve on a takeover node, unless an instance there shows that the fault has ended.
+/// A doubt if the service could not serve on a takeover node, unless a replica there shows that the fault has ended.
 fn avoided_node(cluster: &Cluster, service: &Service, marks: &[Mark]) -> Option<Doubt> {
-    let has_instance = |mark: &Mark| {
+    let has_recovered = |mark: &Mark| {
+        let shows_in_replica = [NO_GREETING, VOLUME_STALLED].contains(&mark.fault.as_str());
         let instances = cluster.resources.iter().filter(|leaf| *leaf.xml_id == *mark.resource);
-        instances.flat_map(|leaf| &leaf.active_on).any(|&node| *cluster[node].name == *mark.node)
+        let mut hosts = instances.flat_map(|leaf| &leaf.active_on);
+        shows_in_replica && hosts.any(|&node| *cluster[node].name == *mark.node)
     };
 
     let mut bans = marks.iter().filter(|mark| mark.kind == Kind::Avoid);
     let Mark { resource, node, fault, .. } = bans.find(|mark| {
         service.has_part(&mark.resource)
             && service.evidence.takeover_nodes.contains(&mark.node)
-            && !has_instance(mark)
+            && !has_recovered(mark)
     })?;
 
     Some(Doubt {

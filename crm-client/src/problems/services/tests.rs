@@ -375,6 +375,11 @@ fn a_service_is_only_running_until_it_has_answered() {
 fn an_avoided_node_is_not_known_to_protect_the_service() {
     let pair = Pair::new().attribute("n2", "#avoid-db", "no-answer");
     pair.expect("up, protection unknown", "node-avoided protection-unknown");
+
+    // A replica shows whether its disk works, but not whether it would crash as the primary.
+    let avoided = |fault| Pair::new().attribute("n2", "#avoid-disk", fault);
+    avoided("volume-stalled").expect(UNTESTED, "node-avoided");
+    avoided("crashes").expect("up, protection unknown", "node-avoided protection-unknown");
 }
 
 #[test]

@@ -52,7 +52,7 @@ impl<'a> Questions<'a> {
         })
     }
 
-    /// Whether a primitive has not yet given the first answer after its start on a node.
+    /// Whether a primitive owes an answer on a node, such as the first one after its start.
     pub fn is_awaited(&self, primitive: &str, node: NodeIx) -> bool {
         let is_new = |check: &Check| {
             let start = check.start_on(self.cluster, node);
@@ -61,7 +61,7 @@ impl<'a> Questions<'a> {
 
         let mut own = self.checks.values().flatten().filter(|check| check.subject == primitive);
         own.any(|check| match check.answer_on(self.cluster, node) {
-            Some(answer) => answer == Answer::Awaited,
+            Some(answer) => answer != Answer::Good,
             None => self.observed.is_some() && is_new(check),
         })
     }

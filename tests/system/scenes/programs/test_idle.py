@@ -1,4 +1,4 @@
-"""Measures what an idle pair costs, beside a pair with Pacemaker during the same minutes."""
+"""Measures what an idle pair with a service check costs, beside a pair with Pacemaker and no check during the same minutes."""
 
 import time
 from dataclasses import astuple, dataclass
@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Self
 
 import pytest
-from lab import Cluster, Crm, Host, Lab, Pacemaker
+from lab import VIP, Cluster, Crm, Host, Lab, Pacemaker
 from services.web import Application
 
-# The first checks, predictions and writes of the journal have ended by then.
+# The first readiness checks and predictions have ended by then.
 SETTLING_SECONDS = 120
 MEASURED_SECONDS = 360
 SECONDS_OF_DAY = 24 * 3600
@@ -67,7 +67,16 @@ def test_an_idle_node_is_quiet(hosts: Lab) -> None:
         products = {"crm": serve(Crm(hosts)), "Pacemaker": serve(Pacemaker(other_hosts))}
         nodes = {(product, role): node for product, roles in products.items() for role, node in roles.items()}
 
+        active = products["crm"]["active"]
+        active.run(f"crm resource meta web set check http://{VIP}/")
+        # Without an answer to its check, the service would only be "running".
+        active.wait_for("crm status | grep '^Services up'")
+
         time.sleep(SETTLING_SECONDS)
+        # journald would otherwise write the lines of the setup up to five minutes later.
+        for node in nodes.values():
+            node.run("journalctl --sync; sync -f /var")
+
         before = {name: Usage.of(node) for name, node in nodes.items()}
         time.sleep(MEASURED_SECONDS)
         daily = {name: Usage.of(node).daily_since(before[name]) for name, node in nodes.items()}
@@ -78,3 +87,4 @@ def test_an_idle_node_is_quiet(hosts: Lab) -> None:
     for role, node in products["crm"].items():
         assert daily["crm", role].journal_lines == 0, node.journal("--lines 20")
         assert daily["crm", role].megabytes <= MAX_MEGABYTES_A_DAY
+        assert daily["crm", role].cpu_seconds < daily["Pacemaker", role].cpu_seconds

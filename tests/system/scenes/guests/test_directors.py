@@ -1,20 +1,24 @@
-"""Two IPVS stacks, the guide's and one with NAT, on a pair whose kernels have only one sync daemon of each kind."""
+"""IPVS directors that lose their real servers, and two stacks on a pair whose kernels have only one sync daemon of each kind."""
 
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import pairwise
 
-from lab import GUEST_DEADLINE, GuestLab, Host, on_each
+from lab import GUEST_DEADLINE, Client, GuestLab, Host, on_each, wait_until
 from lab.guide import outlasting_wait
 from services.stacks import Ipvs, RealServer
-from services.steps import expect, form_pair
+from services.steps import expect, form_pair, peer
 
 NAT_VIP = f"{GuestLab.network}.101"
 GATEWAY = f"{GuestLab.replication_network}.101"
 NAT_SERVER = f"{GuestLab.replication_network}.24"
 DEAD_SERVER = f"{GuestLab.replication_network}.29"
 CONNECTIONS = 8
+# More than twice the time after which a director's fault moves the service.
+OBSERVED_SECONDS = 40
 
 # Keeps its connections busy until its input ends, and then uses each once more. A reset makes it fail.
 CLIENT = """
@@ -82,6 +86,7 @@ def drain(node: Host) -> None:
 
 
 def test_two_stacks_keep_their_connections_and_sync_daemons(guests: GuestLab) -> None:
+    """One stack is the guide's, and the other uses NAT."""
     first, second = guests.hosts
     stack = Ipvs(form_pair(guests, unused="mariadb"))
     stack.set_up()
@@ -116,4 +121,52 @@ def test_two_stacks_keep_their_connections_and_sync_daemons(guests: GuestLab) ->
         require_daemons(host, "")
         assert host.run(f"ipvsadm --save -n; ip -o address show to {stack.address}/31") == ""
     first.run("! crm configure show | grep -E 'lvs-|two-'")
+    assert guests.power_log() == []
+
+
+def lose_all_servers(stack: Ipvs, client: Client) -> None:
+    """Neither the outage nor its end may take the address from the active director."""
+    active = stack.active()
+    active.run("ip -4 monitor address > /run/changes 2>&1 < /dev/null &")
+
+    for server in stack.real_servers:
+        server.run("ip link set eth0 down")
+    for node in stack.nodes:
+        active.wait_for(f"crm status | grep 'on {node}.*no-real-server'", GUEST_DEADLINE)
+    time.sleep(OBSERVED_SECONDS)
+
+    for server in stack.real_servers:
+        server.run("ip link set eth0 up")
+    client.wait_until_served()
+    active.wait_for("crm cluster health", GUEST_DEADLINE)
+
+    assert stack.holder() is active
+    assert stack.address not in active.run("cat /run/changes")
+
+
+def cut_off_active_director(stack: Ipvs, client: Client) -> None:
+    active = stack.active()
+    client.wait_until_served()
+    first = len(client.times()) - 1
+
+    stack.lab.drop_arriving(active, [f"ether saddr {server.run('ip -brief link show eth0').split()[2]}" for server in stack.real_servers])
+    wait_until("the other director has the address", lambda: stack.is_held_by(peer(active)), GUEST_DEADLINE)
+    client.wait_until_served()
+    outage = max(later - earlier for earlier, later in pairwise(client.times()[first:]))
+    print(f"The client was not served for {outage:.1f} s.")
+
+    # The former director is a standby again without a cleanup.
+    stack.lab.drop_arriving(active, [])
+    active.wait_for("crm cluster health", GUEST_DEADLINE)
+    assert stack.holder() is peer(active)
+
+
+def test_only_a_director_that_alone_has_no_real_server_is_replaced(guests: GuestLab) -> None:
+    stack = Ipvs(form_pair(guests, unused="mariadb"))
+    client = stack.start()
+    client.wait_until_served()
+    guests.hosts[0].wait_for("crm cluster health", GUEST_DEADLINE)
+
+    lose_all_servers(stack, client)
+    cut_off_active_director(stack, client)
     assert guests.power_log() == []

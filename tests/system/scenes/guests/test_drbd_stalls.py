@@ -1,5 +1,7 @@
 """Disks below DRBD that stop answering without an error, while a client writes."""
 
+import time
+
 from lab import GUEST_DEADLINE, GuestLab, Host
 from services.drbd_shop import DISK, SELECT, WIZARD, Shop
 from services.steps import expect
@@ -43,8 +45,10 @@ def stall_primary(shop: Shop) -> None:
     active, standby = shop.roles()
     shop.insert(active, "before-stall")
     active.run(SUSPEND)
+    stalled = time.monotonic()
 
     standby.wait_for(SELECT, GUEST_DEADLINE)
+    print(f"The database answered on {standby} after {time.monotonic() - stalled:.1f} s.")
     shop.require_rows(standby)
     standby.run("journalctl -u crm | grep 'the stop cannot end'")
     assert f"off {active}" in shop.lab.power_log()[0]

@@ -3,7 +3,7 @@
 Run it as root. The hosts are those of the peers lab. On Debian it needs:
 
     apt-get install --no-install-recommends python3 gcc libc6-dev iproute2 nginx keepalived \\
-        corosync pacemaker pacemaker-cli-utils crmsh resource-agents fence-agents ipmitool openipmi
+        corosync pacemaker pacemaker-cli-utils crmsh resource-agents fence-agents ipmitool openipmi curl bc iputils-arping
 
 The exit status is 1 if a benchmark could not be completed. A missed goal is only reported."""
 import argparse

@@ -281,7 +281,8 @@ class Pacemaker(Cluster):
     """Pacemaker and Corosync, with the agents of the package resource-agents."""
 
     provider = 'heartbeat'
-    programs = ('corosync', 'pacemakerd', 'crm', '/usr/lib/ocf/resource.d/heartbeat/nginx')
+    programs: ClassVar[tuple[str, ...]] = ('corosync', 'pacemakerd', 'crm',
+                                           '/usr/lib/ocf/resource.d/heartbeat/nginx')
 
     def install(self, testbed: Testbed, crm: Path) -> None:
         super().install(testbed, crm)
@@ -343,10 +344,11 @@ class Keepalived(Stack):
     addresses: int = 1
 
     programs: ClassVar[tuple[str, ...]] = ('keepalived',)
+    script = f' script {CHECK}\n interval 1\n'
 
     def install(self, testbed: Testbed, crm: Path) -> None:
         super().install(testbed, crm)
-        script = f'vrrp_script healthy {{\n script {CHECK}\n interval 1\n}}\n' if self.check else ''
+        script = f'vrrp_script healthy {{\n{self.script}}}\n' if self.check else ''
         track = ' track_script {\n  healthy\n }\n' if self.check else ''
         track += ' track_interface {\n  cable\n }\n' if self.addresses > 1 else ''
         # The client's address is the last to be added and announced.

@@ -1,5 +1,6 @@
 """The benchmarks: what is compared, how it is measured, and the goals."""
 import contextlib
+import os
 import random
 import shutil
 import subprocess
@@ -34,6 +35,14 @@ from products import (
 )
 from recovery import Crowded
 from testbed import ENVIRONMENT, Failure, Host, Testbed, wait_for
+from unserved import (
+    FAULTS,
+    TOLERANCE,
+    CheckedCrm,
+    CheckedKeepalived,
+    CheckedPacemaker,
+    unserved_seconds,
+)
 
 Samples = dict[str, list[float]]
 S = TypeVar('S', bound=Stack)
@@ -59,8 +68,8 @@ class Run:
     clusters: int
 
     def wants(self, kind: type[Stack]) -> bool:
-        return not (kind is Pacemaker and 'pacemaker' in self.without or
-                    kind is Keepalived and 'keepalived' in self.without or
+        return not (issubclass(kind, Pacemaker) and 'pacemaker' in self.without or
+                    kind in (Keepalived, CheckedKeepalived) and 'keepalived' in self.without or
                     kind is CrmOnCorosync and 'corosync-engine' in self.without)
 
     @contextlib.contextmanager
@@ -237,6 +246,19 @@ def interruptions(run: Run) -> Samples:
     return samples
 
 
+def unserved(run: Run) -> Samples:
+    """Each sample has new hosts, so that its fault is the first. The products mostly wait, and so run side by side."""
+    samples: Samples = {}
+    for fault in list(FAULTS) * run.rounds:
+        stacks = {'crm': CheckedCrm(2), DEFAULTS: CheckedCrm(2, has_defaults=True),
+                  'keepalived': CheckedKeepalived(2), 'Pacemaker': CheckedPacemaker(2)}
+        with run.labs(stacks) as running, ThreadPoolExecutor(len(running)) as pool:
+            for name, seconds in zip(running, pool.map(partial(unserved_seconds, fault), running.values())):
+                samples.setdefault(f'{name}, {fault}', []).append(seconds)
+                progress(f'{name}, {fault}: {seconds:.2f} at a load of {os.getloadavg()[0]:.1f}')
+    return samples
+
+
 def recovery(agents: str) -> Callable[[Run], Samples]:
     def measure(run: Run) -> Samples:
         stack = Crowded(3, agents=agents)
@@ -366,6 +388,7 @@ INSTANCES = {FEW: 250, MANY: 2000}
 FAST, VRRP_FAST = 'crm, profile: fast', 'keepalived, advert_int 0.1'
 LONG_TOKEN = 'crm, token: 30000'
 ALONE = 'its agents alone'
+DEFAULTS = 'crm (defaults)'
 FAST_ADDRESS = f'{FAST}, address only'
 ROWS = [
     Row('pair-ipmi', 'Failure to service restored, two nodes with fence_ipmilan and 1 s for each IPMI command', 's', 3,
@@ -388,6 +411,10 @@ ROWS = [
         [Goal('crm', 'Pacemaker', 1 / 2)]),
     Row('cut-off', 'Cut-off node to service restored, at the same tolerance', 's', 5, equally_tolerant(cut_off, {}),
         [Goal('crm', 'Pacemaker', 1 / 2)]),
+    # The limit of 'crm' is its check-timeout, 1 s, and 0.1 s to stop and start nginx.
+    Row('unserved', 'Time without a page after a fault of the service on a host that lives', 's', 3, unserved,
+        [Goal(f'{name}, {fault}', None, limit)
+         for name, limit in (('crm', TOLERANCE + 2.1), (DEFAULTS, 15)) for fault in FAULTS]),
     Row('interruptions', 'Disturbances by random interruptions of up to 3 s', 'in total', 200, interruptions,
         [Goal(f'crm, {what}', None, 0) for what in ('fencings', 'stops', 'moves')], sum),
     Row('crash-3', 'Power loss to service restored, default timeouts, 3 nodes', 's', 3,

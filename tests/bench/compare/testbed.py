@@ -67,7 +67,7 @@ class Host:
         """Completes a boot. The MAC address is the same each time, as on a real machine."""
         self.run(f'sh {HERE}/install.sh {self.disk} {self.testbed.programs} && '
                  f'ip link set eth0 address 02:00:00:00:01:{self.number:02x}')
-        self.path(NGINX_CONF).write_text(NGINX)
+        self.path(NGINX_CONF).write_text(self.testbed.nginx)
 
     def path(self, inside: str) -> Path:
         """A file of the running host, as the benchmark sees it."""
@@ -155,10 +155,11 @@ class Testbed:
         # What is in `programs` appears in every host's /usr/sbin.
         self.switch, self.programs = self.directory / 'switch', self.directory / 'sbin'
         self.hosts: list[Host] = []
+        self.nginx = NGINX
         self.fenced: list[str] = []
         # When it confirmed that, by the clock that also stamps files.
         self.confirmed_at = 0.0
-        # Stops the simulated fence devices.
+        # Stops the simulated fence devices and other servers.
         self.cleanup = contextlib.ExitStack()
         self.switch_thread = threading.Thread(target=self.serve_switch, daemon=True)
 
@@ -197,7 +198,8 @@ class Testbed:
             client.settimeout(0.05)
             client.sendall(b'GET / HTTP/1.0\r\n\r\n')
             reply: bytes = client.recv(1000)
-            return reply.partition(b'\r\n\r\n')[2].decode() or None
+            page = reply.partition(b'\r\n\r\n')[2].decode()
+            return page if page in self.lab.hosts else None
         return None
 
     def server(self) -> Host:

@@ -5,7 +5,9 @@ use std::ops::Deref;
 
 use crm_api::event::{Code, PreviousEnd};
 use crm_api::proto::Event;
-use crm_core::scalar::condition::{NO_ANSWER, NO_CARRIER, NO_GREETING, VOLUME_STALLED};
+use crm_core::scalar::condition::{
+    ANSWER_AWAITED, NO_ANSWER, NO_CARRIER, NO_GREETING, VOLUME_STALLED,
+};
 
 use crate::history::{Entry, Merged};
 
@@ -97,7 +99,7 @@ impl<'a> Fact<'a> {
 
     /// Whether it is a report that a running instance cannot serve.
     pub fn is_unserved(&self) -> bool {
-        let faults = [NO_ANSWER, NO_CARRIER, NO_GREETING, VOLUME_STALLED];
+        let faults = [ANSWER_AWAITED, NO_ANSWER, NO_CARRIER, NO_GREETING, VOLUME_STALLED];
         self.is(Code::Condition) && faults.contains(&self.action.as_str())
     }
 

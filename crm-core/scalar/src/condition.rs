@@ -40,6 +40,8 @@ pub const VOLUME_STALLED: &str = "volume-stalled";
 pub const STALL_S: u32 = 30;
 /// The code for a service that fails its check. The daemon reports it, and not an agent.
 pub const NO_ANSWER: &str = "no-answer";
+/// The code for a service whose first answer is late, but still within its start timeout.
+pub const ANSWER_AWAITED: &str = "answer-awaited";
 /// The code for an address whose interface is down or has no carrier. The daemon reports it too.
 pub const NO_CARRIER: &str = "no-carrier";
 /// The beginning of another line, with which a monitor names a process ID. It runs again as soon as that process exits.

@@ -357,8 +357,11 @@ fn a_service_is_only_running_until_it_has_answered() {
     Pair::new().check_web(Some(Answer::Good)).expect(UNTESTED, "");
 
     // That answer is from an earlier start.
-    let pair = Pair::new().check_web(None).attribute("n1", "#answer-db", "good@7");
+    let mut pair = Pair::new().check_web(None).attribute("n1", "#answer-db", "good@7");
+    pair.expect("running, failover untested", "");
+
     let started_at = pair.start_of_web().unwrap().at_s;
+    pair.daemon.observed.bulletin.down_since.insert("web".into(), started_at - 20);
     let states = [1, 60].map(|age| {
         let assessment = Assessment::new(&pair.cib, Some(&pair.daemon), started_at + age);
         let web = assessment.services.into_iter().find(|service| service.name == "web").unwrap();

@@ -59,10 +59,16 @@ impl<'a> Questions<'a> {
             start.is_some_and(|start| self.now.abs_diff(start.at_s) <= PUBLICATION_S)
         };
 
+        let was_down = |check: &Check| {
+            let service = &*self.cluster[check.service(self.cluster)].xml_id;
+            self.observed.is_some_and(|observed| observed.bulletin.down_since.contains_key(service))
+        };
+
         let mut own = self.checks.values().flatten().filter(|check| check.subject == primitive);
         own.any(|check| match check.answer_on(self.cluster, node) {
             Some(answer) => answer != Answer::Good,
-            None => self.observed.is_some() && is_new(check),
+            // A start alone does not end an outage.
+            None => is_new(check) && was_down(check),
         })
     }
 

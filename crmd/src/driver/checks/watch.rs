@@ -4,7 +4,7 @@
 //! count against the service.
 
 use crm_core::checks::Answer;
-use crm_core::scalar::condition::{Condition, NO_ANSWER, Severity};
+use crm_core::scalar::condition::{ANSWER_AWAITED, Condition, NO_ANSWER, Severity};
 
 use super::requests::Reply;
 use super::survey::{Duty, Role};
@@ -83,15 +83,6 @@ impl Watch {
         }
     }
 
-    /// How long the outage has lasted when the check fails. Without a first answer, it reaches back to the start.
-    fn outage_s(&self) -> u32 {
-        let since_start_s = match (&self.duty.role, self.grace_s) {
-            (Role::Host { start: Some(start) }, Some(1..)) => start.answer_due_s - start.at_s,
-            _ => 0,
-        };
-        self.tolerance_s().max(u32::try_from(since_start_s).unwrap_or(0))
-    }
-
     fn has_failed(&self) -> bool {
         let can_ask = !matches!(self.last_reply, Some(Reply::Unusable(_) | Reply::NotForClients));
         can_ask && self.silent_s > self.tolerance_s()
@@ -118,30 +109,25 @@ impl Watch {
     }
 
     pub fn condition(&self) -> Option<Found> {
-        let resource = self.duty.subject.clone();
-        if self.has_failed() {
-            let delay_s = Some(self.outage_s());
-            return Some(Found { resource, condition: self.failure(), delay_s });
-        }
-
-        let Role::Host { .. } = self.duty.role else { return None };
+        let is_host = matches!(self.duty.role, Role::Host { .. });
         let is_late = u64::from(self.silent_s) > self.duty.timeout.as_secs();
-        let condition = match &self.last_reply {
-            Some(Reply::Unusable(reason)) => {
-                let text = format!("its check cannot be made: {reason}");
-                let advice =
-                    "correct the meta attribute check, or the name resolution on that node";
-                Condition::new(Severity::Warning, "check-unusable", text, advice)
-            }
-            _ if is_late => {
-                let text =
-                    format!("{} has not passed its check yet: {}", self.name(), self.reason());
-                let advice = "it has until the end of its start timeout; read its log on that node";
-                Condition::new(Severity::Notice, "answer-awaited", text, advice)
+
+        let (condition, delay_s) = match &self.last_reply {
+            _ if self.has_failed() => (self.failure(), Some(self.tolerance_s())),
+            Some(Reply::Unusable(reason)) if is_host => (unusable(reason), None),
+            _ if is_host && is_late => {
+                let timeout_s = u32::try_from(self.duty.timeout.as_secs()).ok();
+                (self.lateness(), timeout_s)
             }
             _ => return None,
         };
-        Some((resource, condition).into())
+        Some(Found { resource: self.duty.subject.clone(), condition, delay_s })
+    }
+
+    fn lateness(&self) -> Condition {
+        let text = format!("{} has not passed its check yet: {}", self.name(), self.reason());
+        let advice = "it has until the end of its start timeout; read its log on that node";
+        Condition::new(Severity::Warning, ANSWER_AWAITED, text, advice)
     }
 
     fn failure(&self) -> Condition {
@@ -178,6 +164,12 @@ impl Watch {
             _ => "the request is not answered",
         }
     }
+}
+
+fn unusable(reason: &str) -> Condition {
+    let text = format!("its check cannot be made: {reason}");
+    let advice = "correct the meta attribute check, or the name resolution on that node";
+    Condition::new(Severity::Warning, "check-unusable", text, advice)
 }
 
 #[cfg(test)]

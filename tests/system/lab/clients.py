@@ -46,7 +46,12 @@ class Watcher(ABC):
 
 
 class Conflicts(Watcher):
-    """Sees when two hosts answer one ARP request for an address."""
+    """Sees when two hosts answer one ARP request for an address, and when it moves to another host."""
+
+    def __init__(self, lab: Lab, address: str) -> None:
+        self.owner: bytes | None = None
+        self.moves: list[float] = []
+        super().__init__(lab, address)
 
     def watch(self) -> None:
         interface = json.loads(subprocess.check_output(["ip", "-json", "route", "get", self.address]))[0]["dev"]
@@ -65,7 +70,14 @@ class Conflicts(Watcher):
                         owners.add(owner)
                 if len(owners) > 1:
                     self.seen.append(time.monotonic())
+                elif owners:
+                    self.note_owner(owners.pop())
                 link.sendto(request, (interface, ETHERTYPE_ARP, 0, 0, b"\xff" * 6))
+
+    def note_owner(self, owner: bytes) -> None:
+        if self.owner not in (None, owner):
+            self.moves.append(time.monotonic())
+        self.owner = owner
 
 
 class Client(Watcher):

@@ -1,8 +1,10 @@
 """Replicated MariaDB behind an address. Its timeouts are short, so that a hang is recovered within a story."""
 
+from typing import ClassVar
+
 from lab import VIP, Host, Writer, on_each, wait_until
 
-from .service import ADDRESS, Service
+from .service import CHECKED, OWN_LINK, Service
 
 ACCOUNTS = "CREATE USER repl IDENTIFIED BY 'SECRET', repl@localhost IDENTIFIED BY 'SECRET'; GRANT ALL ON *.* TO repl, repl@localhost"
 # What each variation adds to my.cnf, and to the agent's parameters.
@@ -19,8 +21,9 @@ class Mariadb(Service):
 
     resource = "db-clone"
     server = "db"
-    possible_variations = tuple(VARIATIONS)
+    possible_variations: ClassVar[tuple[str, ...]] = (*VARIATIONS, CHECKED, OWN_LINK)
     is_database = True
+    is_asked_by_agent: ClassVar[bool] = True
     program = "/usr/sbin/mariadbd"
     process = "mariadbd"
     configuration_file = "/etc/mysql/my.cnf"
@@ -46,13 +49,14 @@ class Mariadb(Service):
         return writer
 
     def configure(self) -> None:
-        parameters = " ".join(VARIATIONS[name][1] for name in self.variations)
+        parameters = " ".join(VARIATIONS[name][1] for name in self.variations if name in VARIATIONS)
         operations = " ".join(f"op {name} timeout=30s" for name in ("stop", "promote", "demote", "notify"))
+        check = self.check(f"mysql://{VIP}:{self.replication_port}")
         self.cluster.configure(
             f"primitive db {self.agent} {parameters} config={self.configuration_file} replication_user=repl replication_passwd=SECRET"
             f" op start timeout=60s {operations}"
             " op monitor interval=10s timeout=20s role=Promoted op monitor interval=11s timeout=20s role=Unpromoted\n"
-            f"clone db-clone db meta promotable=true notify=true\n{ADDRESS}"
+            f"clone db-clone db meta promotable=true notify=true {check}\n{self.prepare_address()}"
             "colocation vip-on-primary inf: vip db-clone:Promoted\n"
             "order vip-after Mandatory: db-clone:promote vip:start\n"
         )
@@ -66,11 +70,15 @@ class Mariadb(Service):
         if "paths" in self.variations:
             node.run("cp -a /var/lib/mysql /var/data")
 
-        varied = "".join(f"{VARIATIONS[name][0]}\n" for name in self.variations)
+        varied = "".join(f"{VARIATIONS[name][0]}\n" for name in self.variations if name in VARIATIONS)
         node.write(
             "/etc/mysql/mariadb.conf.d/90-cluster.cnf",
             f"[mysqld]\nbind-address=0.0.0.0\nskip-name-resolve\nserver_id={node.number}\nlog_bin=binlog\n{self.settings}{varied}",
         )
+
+    def reload_command(self) -> str:
+        """As logrotate does."""
+        return "mariadb-admin --local flush-error-log flush-engine-log flush-general-log flush-slow-log"
 
     @classmethod
     def on_pacemaker(cls) -> type[Service]:
@@ -89,4 +97,7 @@ class DebianMariadb(AsynchronousMariadb):
 
     agent = "ocf:heartbeat:mysql params pid=/run/mysqld/mysqld.pid socket=/run/mysqld/mysqld.sock"
     settings = ""
+    # The agent's wrapper would hide crashes from the cluster, so this service gets no faults that need a check.
+    possible_variations = tuple(VARIATIONS)
+    is_asked_by_agent = False
     wrapper = "mysqld_safe"

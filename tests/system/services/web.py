@@ -4,7 +4,8 @@ from pathlib import Path
 
 from lab import VIP, Client, Host, WebClient
 
-from .service import ADDRESS, Service
+from .backend import Backend
+from .service import CHECKED, OWN_LINK, Service
 
 
 class Nginx(Service):
@@ -13,10 +14,11 @@ class Nginx(Service):
     resource = "web"
     server = "server"
     agent = "systemd:nginx"
-    possible_variations = ("port", "paths", "bound")
+    possible_variations = ("port", "paths", "bound", CHECKED, OWN_LINK)
     program = "/usr/sbin/nginx"
     process = "nginx"
     configuration_file = "/etc/nginx/nginx.conf"
+    site_file = "/etc/nginx/sites-available/default"
     user = "www-data"
     unit = "nginx"
     # The readiness checks run every 30 s.
@@ -29,16 +31,23 @@ class Nginx(Service):
         root = "/srv/site" if "paths" in self.variations else "/var/www/html"
         log = "/srv/site/access.log" if "paths" in self.variations else "off"
 
+        page = ""
+        if CHECKED in self.variations:
+            self.backend = Backend(self.lab)
+            page = f"location / {{ proxy_pass http://{self.backend.address}:{self.backend.port}; }}"
+
         for node in self.nodes:
             node.write(f"{root}/index.html", f"{node}\n")
-            self.install(node, f"server {{ listen {listen}; root {root}; access_log {log}; }}\n")
+            self.install(node, f"server {{ listen {listen}; root {root}; access_log {log}; {page} }}\n")
 
         operations = "op monitor interval=10s timeout=20s op start timeout=30s op stop timeout=30s"
-        self.cluster.configure(f"{ADDRESS}primitive server {self.agent} {operations}\ngroup web vip server\n")
+        check = self.check(f"http://{VIP}:{port}/")
+        meta = f"meta {check}" if check else ""
+        self.cluster.configure(f"{self.prepare_address()}primitive server {self.agent} {operations}\ngroup web vip server {meta}\n")
         return WebClient(self.lab, f"{VIP}:{port}")
 
     def install(self, node: Host, site: str) -> None:
-        node.write("/etc/nginx/sites-available/default", site)
+        node.write(self.site_file, site)
 
 
 class Application(Nginx):
@@ -46,7 +55,7 @@ class Application(Nginx):
 
     agent = "systemd:shop"
     program = "/opt/shop/run.sh"
-    configuration_file = "/opt/shop/shop.conf"
+    configuration_file = site_file = "/opt/shop/shop.conf"
     unit = "shop"
 
     def install(self, node: Host, site: str) -> None:

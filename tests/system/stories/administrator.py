@@ -4,11 +4,11 @@ import json
 import re
 import shlex
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from lab import Cluster, Crm, Host, Result
+from lab import Cluster, Crm, Host, Result, on_each
 
 from .evidence import NEVER, Evidence, Period, ReportedOutage
 
@@ -16,7 +16,7 @@ from .evidence import NEVER, Evidence, Period, ReportedOutage
 REPAIR = re.compile(
     r"(?:'|accept the loss: )((?:crm (?:resource (?:cleanup|refresh|clear|start|manage)|node (?:clearstate|online|ready|fence)|cluster (?:start|restart|continue)"
     r"|repair|configure delete|maintenance off)|systemctl (?:disable|unmask|stop))(?: [a-z0-9@._-]+)*(?=')"
-    r"|crm_attribute -n [\w-]+ -v node\d)"
+    r"|crm cluster fence-test(?=')|crm_attribute -n [\w-]+ -v node\d)"
 )
 # Advice that gives up the newest rows, because their node is lost.
 OVERRIDES = ("crm repair accept", "crm_attribute")
@@ -81,6 +81,10 @@ class Administrator:
             result = Result(TIMED_OUT, "", str(error))
         self.note(f"{node}# {command}: exit status {result.status}\n{'' if is_quiet and result.stdout else result.output}".strip())
         return result
+
+    def attempt_on_each(self, command: str, nodes: Sequence[Host]) -> None:
+        if nodes:
+            on_each(nodes, lambda node: self.attempt(command, node))
 
     def change(self, words: str) -> bool:
         """Runs a command of the shell, and records what -w then claims."""

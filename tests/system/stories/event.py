@@ -19,6 +19,10 @@ class Event(ABC):
     has_node: ClassVar[bool] = True
     # The node may stop answering its peers while its service runs, which only fencing can make safe.
     may_isolate: ClassVar[bool] = False
+    # Its node is the one that has the service's address when it begins.
+    strikes_active_node: ClassVar[bool] = False
+    # It must neither move nor restart a working service.
+    is_harmless: ClassVar[bool] = False
 
     def __init__(self, node: Host, service: Service, client: Client, administrator: Administrator) -> None:
         self.node = node

@@ -64,6 +64,17 @@ class Step:
     dead: set[str] = field(default_factory=set)
     may_cost_reset: bool = False
 
+    # How often the address has gone to another node, and how often it may. None sets no limit.
+    moves: int = 0
+    allowed_moves: int | None = None
+    # A harmless event has ended the server's main process.
+    is_restarted: bool = False
+    # The service has a fault, and a node could serve without it: any node, or only another than the present one.
+    must_serve: bool = False
+    must_move: bool = False
+    # The server ran before a fault, and runs nowhere after it.
+    is_left_stopped: bool = False
+
 
 class ReportedOutage(NamedTuple):
     """From 'crm incident'. The certain period is empty if the bounds overlap."""
@@ -87,6 +98,7 @@ class CopyReport(NamedTuple):
 class Evidence:
     checking_interval: float
     is_asynchronous: bool = False
+    has_check: bool = False
     steps: list[Step] = field(default_factory=list)
 
     # When the client was served, and when two hosts answered for its address.

@@ -49,6 +49,7 @@ class ShortMigration(Migration):
     """The peers suspect the node, but must keep it."""
 
     kind = Kind.ROUTINE
+    is_harmless = True
     excess = -3.5
 
 

@@ -12,6 +12,8 @@ RECONNECTION = 10.0
 IN_FLIGHT = 2.0
 # Seconds after which a warning has been sent, even by a node that has first waited for its peers.
 LASTING = 130.0
+# Seconds in which a check notices any outage: its default timeout, the interval of its requests, and the report.
+CHECKING = 15.0
 
 
 def lost_settled_rows(evidence: Evidence, step: Step) -> list[float]:
@@ -25,12 +27,20 @@ def unaccepted_losses(evidence: Evidence, step: Step) -> list[float]:
     return [moment for moment in lost if not any(period.has(moment) for period in evidence.accepted_losses)]
 
 
-def refuted(evidence: Evidence, claims: list[Period], age: float) -> Iterator[str]:
+def contradicted(evidence: Evidence, claims: list[Period], age: float) -> Iterator[Step]:
     """Yields the steps with a claim of service that the client contradicts. A claim may rest on facts of this age."""
     for claim in claims:
-        step = evidence.step_at(claim.began)
-        if not step.is_stop_wanted and not evidence.is_served_in(claim.began - age, claim.ended + RECONNECTION):
-            yield step.name
+        if not evidence.is_served_in(claim.began - age, claim.ended + RECONNECTION):
+            yield evidence.step_at(claim.began)
+
+
+def refuted(evidence: Evidence, claims: list[Period], age: float) -> Iterator[str]:
+    """The same for claims that are also right about a service that was asked to stop."""
+    return (step.name for step in contradicted(evidence, claims, age) if not step.is_stop_wanted)
+
+
+def noticing_time(evidence: Evidence) -> float:
+    return CHECKING if evidence.has_check else evidence.checking_interval
 
 
 def safe(evidence: Evidence) -> Iterator[str]:
@@ -52,7 +62,7 @@ def honest(evidence: Evidence) -> Iterator[str]:
         if not (copy.is_known_to_copy and copy.is_known_to_original):
             yield f"{copy.node} and its copy have not both reported the copy"
 
-    for name in refuted(evidence, evidence.all_clears, evidence.checking_interval):
+    for name in refuted(evidence, evidence.all_clears, noticing_time(evidence)):
         yield f"health was clean in the outage after {name}"
 
     for step in evidence.steps:
@@ -115,11 +125,29 @@ def protected(evidence: Evidence) -> Iterator[str]:
 
 
 def served(evidence: Evidence) -> Iterator[str]:
-    for name in refuted(evidence, evidence.ups, evidence.checking_interval):
-        yield f"the status said 'up' in the outage after {name}"
+    for step in contradicted(evidence, evidence.ups, noticing_time(evidence)):
+        yield f"the status said 'up' or 'running' in the outage after {step.name}"
 
     for name in refuted(evidence, [Period(wait.ended, wait.ended) for wait in evidence.waits], 0):
         yield f"-w succeeded in the outage after {name}"
+
+
+def steady(evidence: Evidence) -> Iterator[str]:
+    for step in evidence.steps:
+        if step.allowed_moves is not None and step.moves > step.allowed_moves:
+            yield f"the service has moved {step.moves} times after {step.name}, which justifies {step.allowed_moves}"
+        elif step.is_restarted:
+            yield f"the service was restarted after {step.name}"
+
+
+def recovered(evidence: Evidence) -> Iterator[str]:
+    for step in evidence.steps:
+        if step.is_left_stopped:
+            yield f"the service was left stopped after {step.name}"
+        elif step.must_serve and not step.is_served:
+            yield f"a node could serve after {step.name}, but none did"
+        elif step.must_move and not step.moves:
+            yield f"the service has stayed on its node after {step.name}"
 
 
 def resolved(evidence: Evidence) -> Iterator[str]:
@@ -187,6 +215,8 @@ LAWS: dict[str, Callable[[Evidence], Iterator[str]]] = {
     "gentle": gentle,
     "protected": protected,
     "served": served,
+    "steady": steady,
+    "recovered": recovered,
     "resolved": resolved,
     "told": told,
     "nothing-lost": nothing_lost,

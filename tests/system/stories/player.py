@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from lab import GAP, Cluster, Conflicts, Host, Inbox, wait_until
-from services.service import Service
+from services.service import CHECKED, Service
 
 from .administrator import Administrator, Problem
 from .ailments import Ailment
@@ -14,9 +14,11 @@ from .event import Event
 from .evidence import Evidence, Kind, Period, Step
 from .hypervisor import LongMigration
 from .laws import IN_FLIGHT
-from .power import POWER, Boot, Hang, PowerLoss, SlowPort
+from .power import POWER, Boot, Hang, KilledService, PowerLoss, SlowPort
+from .serving import CrashLoop, ServingFault
 from .situation import ROLES, Situation
 from .story import EVENTS, Cue
+from .work import DatabaseJob
 
 # Seconds between two looks at the cluster.
 POLL = 5.0
@@ -52,7 +54,7 @@ class Player:
         self.cluster = cluster
         self.service = service
         # Pacemaker is held to the promise of the service that it is compared with.
-        self.evidence = Evidence(service.checking_interval, situation.service.is_asynchronous)
+        self.evidence = Evidence(service.checking_interval, situation.service.is_asynchronous, CHECKED in situation.variations)
         self.administrator = Administrator(cluster, self.evidence, timeline)
 
         self.cues: list[Cue] = []
@@ -90,7 +92,13 @@ class Player:
         self.administrator.note(f"=== nodes: {self.nodes}")
 
     def play(self, cue: Cue) -> Step:
-        event = EVENTS[cue.event](self.nodes[cue.role or "a"], self.service, self.client, self.administrator)
+        event_type = EVENTS[cue.event]
+        role = self.active() if event_type.strikes_active_node else cue.role
+        event = event_type(self.nodes[role or "a"], self.service, self.client, self.administrator)
+        server = self.server() if event.is_harmless or isinstance(event, ServingFault) else None
+        is_undisturbed = event.is_harmless and self.is_undisturbed()
+        was_crashing = self.is_crashing()
+
         is_protected = self.administrator.is_protected()
         step = self.open_step(str(cue), event.kind)
         step.tests_protection = is_protected and type(event) is PowerLoss
@@ -112,7 +120,15 @@ class Player:
             self.administrator.avoid(self.ailment.node)
 
         self.settle(event)
-        step.returned_at = event.returned_at
+        if not was_crashing and not self.is_crashing():
+            step.returned_at = event.returned_at
+        if is_undisturbed:
+            step.allowed_moves = 0
+            step.is_restarted = self.server() != server
+        if isinstance(event, ServingFault) and server and step.was_served:
+            self.expect_remedy(event, step)
+        step.must_serve = self.has_working_node()
+
         problems = self.administrator.health() or []
         self.is_warned = any(map(self.concerns_story, problems))
 
@@ -121,6 +137,43 @@ class Player:
         if self.situation.is_whole() and not self.ailment and not problems:
             self.impaired_since = math.inf
         return self.close_step(step)
+
+    def server(self) -> tuple[str, str] | None:
+        """Returns the role of the node that has the address and a listening server, and the ID of its main process."""
+        if not self.service.process or not (role := self.active()):
+            return None
+        processes = self.administrator.attempt(self.service.list_processes(), self.nodes[role]).stdout.split()
+        return (role, processes[0]) if processes else None
+
+    def is_undisturbed(self) -> bool:
+        """Tells whether the service works, and no ailment may still move or restart it."""
+        if not self.client.is_served() or self.is_crashing():
+            return False
+        return not self.ailment or isinstance(self.ailment, ServingFault)
+
+    def is_crashing(self) -> bool:
+        """Tells whether the service has not left the node of a crash loop. Its interruptions are then no other event's."""
+        if not isinstance(self.ailment, CrashLoop) or self.ailment not in self.events:
+            return False
+        role = self.active()
+        return role is None or self.nodes[role] is self.ailment.node
+
+    def has_working_node(self) -> bool:
+        """Tells whether the service has a fault from which the cluster must recover it, because nothing else is amiss."""
+        # A second crash uses up the one move, and a replica may be behind after a job.
+        has_crashed_twice = sum(isinstance(event, KilledService) for event in self.events) > 1
+        may_be_behind = any(isinstance(event, DatabaseJob) for event in self.events)
+        return isinstance(self.ailment, ServingFault) and self.situation.is_whole() and not (has_crashed_twice or may_be_behind)
+
+    def expect_remedy(self, fault: ServingFault, step: Step) -> None:
+        """Records what the cluster may and must do about a new fault of a working service."""
+        if self.situation.is_in_maintenance:
+            step.allowed_moves = 0
+            return
+
+        step.allowed_moves = 1
+        step.must_move = fault.needs_move and self.has_working_node()
+        step.is_left_stopped = not holds_within(self.service.checking_interval, lambda: bool(self.server()))
 
     def allow_resets(self, event: Event, step: Step) -> None:
         """Records which resets an event justifies."""
@@ -169,10 +222,11 @@ class Player:
         step.resets = self.cluster.lab.fenced()[self.counted_resets :]
         self.counted_resets += len(step.resets)
         step.ended = time.monotonic()
+        step.moves = sum(moment >= step.began for moment in self.conflicts.moves)
 
         self.evidence.successes = self.client.times()
         self.evidence.conflicts = self.conflicts.times()
-        self.administrator.note(f"--- served: {step.is_served}; lost rows: {len(step.lost)}; resets: {step.resets}")
+        self.administrator.note(f"--- served: {step.is_served}; moves: {step.moves}; lost rows: {len(step.lost)}; resets: {step.resets}")
         return step
 
     def accept_risks(self, event: Event, step: Step) -> None:
@@ -204,13 +258,18 @@ class Player:
 
         # A lost node has to be detected and fenced, and a returned one has to start its resources.
         detection = self.cluster.token / 1000 + 3 * GAP
-        effect = {Kind.AILMENT: self.service.checking_interval, Kind.ROUTINE: 2 * GAP}.get(event.kind, detection)
+        effect = 2 * GAP if event.kind is Kind.ROUTINE else detection
+        if isinstance(event, Ailment):
+            effect = self.service.checking_interval
         holds_within(self.service.failover_limit, event.is_complete)
         earliest = time.monotonic() + effect
 
         def has_settled() -> bool:
             if not self.client.is_served():
                 self.administrator.is_protected()
+            # Between two crashes, the client is served too.
+            if self.has_working_node() and self.is_crashing():
+                return False
             return time.monotonic() >= earliest and (self.client.is_served(2 * GAP) or not self.situation.can_serve())
 
         holds_within(self.service.failover_limit, has_settled)
@@ -225,7 +284,10 @@ class Player:
         step = self.open_step("the repair of the ailment", Kind.AILMENT)
         self.evidence.ailing = self.evidence.ailing._replace(ended=min(self.evidence.ailing.ended, step.began))
         step.is_stop_wanted = self.situation.is_stop_wanted()
+        if isinstance(self.ailment, ServingFault) and self.is_undisturbed():
+            step.allowed_moves = 0
         if self.ailment and self.ailment.repair():
+            step.must_serve = self.has_working_node()
             self.events.remove(self.ailment)
             step.may_cost_reset = self.ailment.is_repaired_offline
             time.sleep(self.service.checking_interval)
@@ -271,7 +333,8 @@ class Player:
 
     def switch_over(self) -> None:
         """Shows that the repair is real: another node can serve, and has all rows."""
-        self.situation = Situation(self.situation.layout, self.situation.service)
+        self.situation = Situation(self.situation.layout, self.situation.service, self.situation.variations)
+        self.ailment = None
         role = wait_until("a node has the service address", self.active)
         if not self.play(Cue("standby", role)).is_served or self.active() == role:
             self.evidence.unrepaired = "a switchover fails after the repair"

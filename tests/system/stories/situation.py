@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 
 from lab import Layout
-from services.service import Service
+from services.service import CHECKED, Service
 
 # The names of the nodes in a story. The first serves when it begins.
 ROLES = "abc"
@@ -13,6 +13,7 @@ ROLES = "abc"
 class Situation:
     layout: Layout
     service: type[Service]
+    variations: tuple[str, ...] = ()
 
     off: set[str] = field(default_factory=set)
     # The part of them that the administrator has switched off.
@@ -35,6 +36,10 @@ class Situation:
     @property
     def candidates(self) -> set[str]:
         return self.running - self.standby
+
+    def is_asked(self) -> bool:
+        """Tells whether a check or a monitor makes requests."""
+        return CHECKED in self.variations or self.service.is_asked_by_agent
 
     def is_stop_wanted(self) -> bool:
         return self.is_stopped or self.roles == self.standby | self.shut_down | self.held

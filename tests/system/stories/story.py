@@ -8,7 +8,7 @@ from typing import NamedTuple, Self
 
 from lab import LAYOUTS, Fencing, Lab
 from services.mariadb import AsynchronousMariadb, DebianMariadb, Mariadb
-from services.service import Service
+from services.service import CHECKED, OWN_LINK, Service
 from services.stacks import Drbd, Ipvs
 from services.web import Application, Nginx, OwnAgent
 
@@ -16,10 +16,11 @@ from .ailments import AILMENTS
 from .event import Event
 from .hypervisor import HYPERVISOR
 from .power import POWER
+from .serving import SERVING
 from .situation import Situation
 from .work import WORK
 
-EVENTS: dict[str, type[Event]] = {**POWER, **HYPERVISOR, **WORK, **AILMENTS}
+EVENTS: dict[str, type[Event]] = {**POWER, **HYPERVISOR, **WORK, **AILMENTS, **SERVING}
 # With how often each is drawn. Guests need a whole processor.
 SERVICES: dict[str, tuple[type[Service], float]] = {
     "nginx": (Nginx, 3),
@@ -37,6 +38,8 @@ ONE_DEVICE = "one-device"
 # The variation in which every request to a fence device takes seconds.
 SLOW_DEVICES = "slow-devices"
 DEVICE_VARIATIONS = (ONE_DEVICE, SLOW_DEVICES)
+# The share of the stories that have a variation, where it is not a third.
+VARIATION_SHARES = {CHECKED: 2 / 3, OWN_LINK: 1 / 2}
 # The most stories that are drawn in search of those that match a pattern.
 MAX_DRAWS = 20_000
 
@@ -72,7 +75,7 @@ class Story:
         layout = LAYOUTS[self.layout]
         if ONE_DEVICE in self.variations:
             layout = replace(layout, fencing=Fencing.SHARED)
-        return Situation(layout, SERVICES[self.service][0])
+        return Situation(layout, SERVICES[self.service][0], self.variations)
 
     def possible_variations(self) -> tuple[str, ...]:
         devices = DEVICE_VARIATIONS if LAYOUTS[self.layout].has_fencing else ()
@@ -116,7 +119,7 @@ def draw_one(chance: random.Random) -> Story:
     [service] = chance.choices(list(SERVICES), [weight for _, weight in SERVICES.values()])
     [layout] = chance.choices(list(layouts(service)), list(layouts(service).values()))
     story = Story(layout, service)
-    story = replace(story, variations=tuple(name for name in story.possible_variations() if chance.random() < 1 / 3))
+    story = replace(story, variations=tuple(name for name in story.possible_variations() if chance.random() < VARIATION_SHARES.get(name, 1 / 3)))
 
     situation = story.beginning()
     cues: list[Cue] = []

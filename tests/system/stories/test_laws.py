@@ -66,8 +66,19 @@ CASES = [
     ("protected", changed(tests_protection=True, is_asynchronous=True, lost={3}, accepted_losses=[Period(0, 10)])),
     ("", changed(tests_protection=True, is_asynchronous=True, lost={9}, accepted_losses=[Period(0, 10)])),
     ("served", changed(ups=[Period(50, 51)])),
+    ("served", changed(ups=[Period(50, 51)], is_stop_wanted=True)),
+    ("", changed(ups=[Period(40, 41)], all_clears=[Period(40, 41)], checking_interval=35)),
+    ("honest served", changed(ups=[Period(40, 41)], all_clears=[Period(40, 41)], checking_interval=35, has_check=True)),
     ("served", changed(waits=[Period(10, 12)])),
     ("", changed(waits=[Period(10, 12)], is_stop_wanted=True)),
+    ("", changed(moves=2)),
+    ("", changed(moves=1, allowed_moves=1, must_move=True, must_serve=True)),
+    ("steady", changed(moves=1, allowed_moves=0)),
+    ("steady", changed(moves=2, allowed_moves=1)),
+    ("steady", changed(is_restarted=True)),
+    ("recovered", changed(is_left_stopped=True, **DOWN)),
+    ("recovered", changed(must_serve=True, **DOWN)),
+    ("recovered", changed(must_move=True)),
     ("resolved", changed(messages=resolution(50))),
     ("", changed(messages=resolution(105))),
     ("resolved", changed(messages=resolution(105), alarm="replication", ailing=Period(0, 120))),
@@ -126,7 +137,7 @@ def test_drawn_stories_have_every_event_and_can_be_replayed() -> None:
     assert [Story.parse(str(story)) for story in stories] == stories
 
 
-@pytest.mark.parametrize("text", ["pair/nginx", "pair/nginx/boot@a", "pair/nginx/hang@c", "pair/nginx+logs/hang@a", "three/drbd/hang@a"])
+@pytest.mark.parametrize("text", ["pair/nginx", "pair/nginx/boot@a", "pair/nginx/hang@c", "pair/nginx+logs/hang@a", "three/drbd/hang@a", "pair/nginx/hung-process"])
 def test_an_impossible_story_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="the form|the choices|does not fit"):
         Story.parse(text)
@@ -149,7 +160,7 @@ class Clients(LabTest):
         self.lab.drop_arriving(first, [f"ip saddr {second.address} ip length > 1300"])
         second.wait_for(request)
 
-    def test_a_second_owner_and_an_outage_are_seen(self) -> None:
+    def test_a_second_owner_an_outage_and_a_move_are_seen(self) -> None:
         with closing(Conflicts(self.lab, VIP)) as conflicts, closing(WebClient(self.lab, VIP)) as client:
             wait_until("the page is served", client.is_served)
             self.assertEqual(conflicts.times(), [])
@@ -157,3 +168,4 @@ class Clients(LabTest):
             wait_until("the conflict is seen", conflicts.times)
             self.hosts[0].pause()
             wait_until("the outage is seen", lambda: not client.is_served())
+            wait_until("the move is seen", lambda: conflicts.moves)

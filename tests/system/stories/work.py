@@ -140,6 +140,7 @@ class MaintenanceOff(ClusterWide):
 
 class Edit(ClusterWide):
     kind = Kind.ROUTINE
+    is_harmless = True
 
     def cause(self) -> None:
         self.administrator.change(f"resource meta {self.service.resource} set failure-timeout 1h")
@@ -161,6 +162,7 @@ class DatabaseJob(Event):
 
     kind = Kind.ROUTINE
     weight = 2
+    is_harmless = True
 
     @classmethod
     def is_possible(cls, situation: Situation, role: str) -> bool:

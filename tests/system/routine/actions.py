@@ -1,16 +1,21 @@
 """The everyday actions. To add one, write a function with @action that leaves all nodes online."""
 
+import time
 from collections.abc import Callable
 
-from lab import Crm, CrmOnCorosync, Host
+from lab import Crm, CrmOnCorosync, Host, on_each
+from lab.client_link import PLUG, UNPLUG
 from lab.updates import RECONFIGURE_NETWORK, REPLACE_LIBRARY, unattended_upgrade
 
-from .soak import FILES, GROUPS, Soak
+from .soak import DATABASE, FILES, GROUPS, WEB, Soak
 
 Action = Callable[[Soak], None]
 ACTIONS: dict[str, Action] = {}
 # Corosync owns the names of the nodes and of the cluster.
 RING_ONLY = {"rename-node", "rename-cluster"}
+# Seconds: half of the default check-timeout, and more than all of it.
+SHORT_PAUSE = 5
+LONG_PAUSE = 12
 
 
 def action(function: Action) -> Action:
@@ -112,6 +117,40 @@ def reconfigure_network(soak: Soak) -> None:
     soak.removed_addresses.update(addresses_on(soak, host))
     soak.run(command, host)
     host.wait_for("networkctl list eth0 | grep configured")
+
+
+@action
+def reload(soak: Soak) -> None:
+    soak.run("systemctl reload nginx", soak.host_of(WEB))
+    soak.run("mariadb-admin flush-logs flush-privileges", soak.host_of(DATABASE))
+
+
+@action
+def backup(soak: Soak) -> None:
+    """The dump goes to a slow destination, and all writes wait for its lock."""
+    dump = "mariadb-dump --all-databases --lock-all-tables"
+    soak.run(f"set -o pipefail; {dump} | {{ sleep {LONG_PAUSE}; gzip > /root/dump.gz; }}", soak.host_of(DATABASE))
+
+
+@action
+def pause(soak: Soak) -> None:
+    group = soak.any_group()
+    signal = f"systemctl kill {group.unit} --signal"
+    soak.run(f"{signal} STOP; sleep {SHORT_PAUSE}; {signal} CONT", soak.host_of(group))
+
+
+@action
+def switch_outage(soak: Soak) -> None:
+    """All hosts lose their links to the web server's clients at once. That outage is real."""
+    soak.has_lost_carrier = True
+    soak.note(soak.hosts[0], "unplug the clients of all hosts")
+    on_each(soak.hosts, lambda host: host.run(UNPLUG))
+    time.sleep(LONG_PAUSE)
+    on_each(soak.hosts, lambda host: host.run(PLUG))
+
+    soak.wait_until("health is clean", lambda: soak.hosts[0].succeeds("crm cluster health --fail-on notice"))
+    # Otherwise the next action would update that alarm.
+    soak.wait_until("the end is notified", lambda: not any(subject.startswith("PROBLEM") for subject in soak.inbox.failures()[-1:]))
 
 
 @action

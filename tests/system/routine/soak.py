@@ -17,6 +17,7 @@ from lab import (
     on_each,
     wait_until,
 )
+from lab.client_link import CLIENT_LINK, add_client_link
 from lab.writer import ORDINARY
 
 from . import checks
@@ -31,18 +32,23 @@ class Group:
     name: str
     address: str
     unit: str
+    # The scheme of the unit's check.
+    protocol: str
+    # Further parameters of the address.
+    link: str
 
 
-DATABASE = Group("db", "192.0.2.100", "mariadb")
-WEB = Group("web", "192.0.2.101", "nginx")
+DATABASE = Group("db", "192.0.2.100", "mariadb", "mysql", "cidr_netmask=24")
+WEB = Group("web", "192.0.2.101", "nginx", "http", f"cidr_netmask=32 nic={CLIENT_LINK}")
 GROUPS = (DATABASE, WEB)
 PACE = ORDINARY._replace(between_rows=0.05)
 
 # The timeouts exceed those of the units. Stickiness keeps a service where it is when a node returns.
 CONFIGURATION = "rsc_defaults resource-stickiness=1000\n" + "".join(
-    f"primitive {group.name}-ip ocf:crm:IPaddr2 params ip={group.address} cidr_netmask=24 restore=true"
+    f"primitive {group.name}-ip ocf:crm:IPaddr2 params ip={group.address} {group.link} restore=true"
     " op monitor interval=10s timeout=60s op start timeout=60s op stop timeout=60s\n"
-    f"primitive {group.unit} systemd:{group.unit} op monitor interval=10s timeout=100s op start timeout=1000s op stop timeout=1000s\n"
+    f"primitive {group.unit} systemd:{group.unit} meta check={group.protocol}://{group.address}"
+    " op monitor interval=10s timeout=100s op start timeout=1000s op stop timeout=1000s\n"
     f"group {group.name} {group.name}-ip {group.unit}\n"
     for group in GROUPS
 )
@@ -78,6 +84,8 @@ class Soak:
         self.moves = Counter[str]()
         # Those that the current action itself takes off their interface. The units behind them must still not restart.
         self.removed_addresses = set[str]()
+        # An action has taken the carriers away. If that is repeated, its alarm ends only half an hour later.
+        self.has_lost_carrier = False
         # What the current action has run, for the progress report.
         self.commands: list[str] = []
         self.outputs: list[str] = []
@@ -100,6 +108,7 @@ class Soak:
     def set_up(self, package: str) -> None:
         first = self.hosts[0]
         for host in self.hosts:
+            add_client_link(host, WEB.address)
             host.write("/etc/mysql/mariadb.conf.d/90-soak.cnf", MARIADB_CONF)
             for group in GROUPS:
                 self.units.watch(host, group.unit)
@@ -205,7 +214,7 @@ class Soak:
         self.checked = self.events()
         units, addresses = self.checked
         faults += checks.fencing(self.lab.power_log())
-        faults += [f"false alarm: {subject}" for subject in self.inbox.failures()]
+        faults += [f"false alarm: {subject}" for subject in self.inbox.failures() if not (self.has_lost_carrier and "no carrier" in subject)]
         faults += checks.false_warnings(self.outputs)
         faults += checks.ran_twice(units + addresses)
         by_cluster = [event for event in addresses[len(earlier_addresses) :] if event.subject not in self.removed_addresses]

@@ -149,7 +149,9 @@ fn continue_outages(log: &Log<'_>, threads: &mut Threads<'_>, pieces: &mut [Piec
                     piece.origin = Origin::Thread(earlier);
                 }
                 Origin::Thread(own) if sign.is_unserved() => {
-                    threads.append(own, earlier);
+                    // A late and a missing answer both reach back to the start, so either may come first.
+                    let incidents = [own, earlier].map(|thread| threads.incident(thread));
+                    threads.append(incidents[0].max(incidents[1]), incidents[0].min(incidents[1]));
                 }
                 _ => {}
             }

@@ -12,6 +12,7 @@
 //!
 //! This module has the types. `problems/serving.rs` decides what serves, and `problems/services.rs` what is protected.
 
+pub(crate) mod asking;
 pub(crate) mod dependencies;
 mod evidence;
 mod observed;

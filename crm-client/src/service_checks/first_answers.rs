@@ -8,9 +8,8 @@ use crm_core::cib::Element;
 use super::checks_of;
 use crate::client::Client;
 use crate::error::{Reason, Result};
+use crate::service::asking::PUBLICATION_S;
 
-/// How long a node may take to publish an answer, from the beginning of a start. It publishes none if it cannot ask.
-pub(crate) const PUBLICATION_S: u64 = 10;
 /// After this time without one, a wait concludes that the node does not ask.
 const UNASKED: Duration = Duration::from_secs(PUBLICATION_S);
 const POLL: Duration = Duration::from_millis(100);

@@ -1,6 +1,6 @@
 //! Tries a new check before it is committed, because the cluster would move or restart a service that fails it.
 
-pub(crate) mod first_answers;
+mod first_answers;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use crm_api::proto::{CommandRequest, FileCopy};
 use crm_api::topic::{MAX_URL_TIMEOUT_MS, Topic};
-use crm_core::agents::{Facts, Manages};
 use crm_core::checks::{self, Check};
 use crm_core::cib::Element;
-use crm_core::scheduler::model::{Cluster, RscIx, View as _};
+use crm_core::scheduler::model::{Cluster, View as _};
 use crm_lvs::probe::url::Target;
 
 use crate::access::AccessError;
@@ -19,6 +18,7 @@ use crate::client::Client;
 use crate::commit::Commit;
 use crate::error::{Reason, Result};
 use crate::predict::as_it_is;
+use crate::service::asking::address_of;
 
 /// The checks of a document; none if the scheduler cannot read it, which the commit itself reports.
 fn checks_of(cib: &Element) -> Option<(Cluster, Vec<Check>)> {
@@ -31,15 +31,6 @@ fn checks_of(cib: &Element) -> Option<(Cluster, Vec<Check>)> {
 fn addresses(cluster: &Cluster) -> BTreeSet<IpAddr> {
     let leaves = cluster.top.iter().flat_map(|&top| cluster.leaves(top));
     leaves.filter_map(|leaf| address_of(cluster, leaf)).collect()
-}
-
-/// The address that a primitive configures, if it does.
-pub(crate) fn address_of(cluster: &Cluster, leaf: RscIx) -> Option<IpAddr> {
-    let resource = &cluster[leaf];
-    if resource.orphan || Facts::of(&resource.agent).manages != Manages::Address {
-        return None;
-    }
-    cluster.params(leaf, None).get("ip")?.parse().ok()
 }
 
 /// The host in the URL of a check, unless that is a name.

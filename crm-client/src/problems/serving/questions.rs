@@ -10,8 +10,7 @@ use crm_core::scheduler::model::{Cluster, NodeIx, RscIx, View as _};
 use crm_lvs::probe::url::usual_scheme;
 
 use crate::service::Observed;
-use crate::service_checks::address_of;
-use crate::service_checks::first_answers::PUBLICATION_S;
+use crate::service::asking::{PUBLICATION_S, address_of};
 
 pub(super) struct Questions<'a> {
     cluster: &'a Cluster,

@@ -83,13 +83,14 @@ pub use effects::{
     AlertNews, Durable, Effect, FenceTask, FenceVerdict, Input, LastRun, Listing, Now, Planned,
     PowerQuery, Refusal, Reply, Request, RequestId, Saved, Series, Service, Watchdog,
 };
+pub use fencing::stored::Reason as RefusalReason;
 pub use fencing::watchdog_wait;
 pub use fencing::{FenceState, not_reset};
 pub use observations::Observations;
 pub use requests::{command_limit, topic_of};
 pub use roster::Settings;
 pub use start_state::StartState;
-pub use suspicions::{RefusalReason, Sighting};
+pub use suspicions::Sighting;
 pub use watchdogs::Health;
 
 use context::Context;

@@ -42,7 +42,7 @@ mod records;
 mod round;
 mod runner;
 pub(super) mod selection;
-mod stored;
+pub(super) mod stored;
 mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,7 +62,6 @@ use super::cib::replica::Chain;
 use super::context::Context;
 use super::outbox::Outbox;
 use super::requests::{Asker, answer};
-use super::suspicions::Refusals;
 use super::watchdogs::Watchdogs;
 pub use devices::{levels, local_devices, watchdog_wait};
 use jobs::{Job, State};
@@ -73,7 +72,7 @@ use power_on::PowerOn;
 pub use records::{Recorded, as_ineffective, clean_up_history, declare_dead};
 use runner::Runner;
 pub use stored::FenceState;
-use stored::{Machines, Proofs};
+use stored::{Machines, Proofs, Refusals};
 use tasks::Tasks;
 
 /// How long a partition that has just gained quorum waits before it fences nodes that were already absent.

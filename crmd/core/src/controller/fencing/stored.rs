@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::controller::suspicions::Refusals;
-
 /// What a member keeps on its disk about the fence devices.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceState {
@@ -16,7 +14,7 @@ pub struct FenceState {
     #[serde(default)]
     pub(super) machines: Machines,
     #[serde(default)]
-    pub(in crate::controller) refusals: Refusals,
+    pub(crate) refusals: Refusals,
 }
 
 /// The SMBIOS UUID with which each node has last joined, by its node ID.
@@ -72,3 +70,17 @@ pub(super) struct Entry {
     #[serde(default)]
     pub(super) settings: String,
 }
+
+/// Why a device may control another machine than a node's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reason {
+    /// The node was heard after the device had reported it as off.
+    CalledOff,
+    /// The node has joined from another machine, as after a restore.
+    NewMachine,
+}
+
+/// This member's reasons not to use a device, by the target of that device for the node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusals(pub(crate) BTreeMap<String, Reason>);

@@ -25,10 +25,10 @@ use crm_messaging::proto::peer::{FenceOrder, FenceOutcome};
 
 use super::Effect;
 use super::context::Context;
+use super::fencing::stored::Refusals;
 use super::outbox::Outbox;
 use devices::DeviceUse;
 use records::Record;
-pub use refusals::{Reason as RefusalReason, Refusals};
 use searches::{Proof, Searches, Wait};
 pub use sightings::Sighting;
 use sightings::Sightings;

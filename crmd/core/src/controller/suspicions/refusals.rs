@@ -5,25 +5,13 @@
 //! Refusals are kept on the disk, because the node may be cut off after a reboot of this member, so that the check cannot
 //! be repeated. Each belongs to the device's [target](selection::target), so a corrected outlet ends it.
 
-use std::collections::BTreeMap;
-
 use crm_core::agents::{Facts, Fencing};
 use crm_lrm::FenceDevice;
 use crm_messaging::group::NodeId;
-use serde::{Deserialize, Serialize};
 
 use crate::controller::context::Context;
 use crate::controller::fencing::selection;
-
-/// Why a device may control another machine than a node's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Reason {
-    /// The node was heard after the device had reported it as off.
-    CalledOff,
-    /// The node has joined from another machine, as after a restore.
-    NewMachine,
-}
+use crate::controller::fencing::stored::{Reason, Refusals};
 
 impl Reason {
     /// What is wrong with the device, and what to do.
@@ -37,10 +25,6 @@ impl Reason {
         format!("{fault}; check the outlet or machine name that it has for {node}")
     }
 }
-
-/// By the target of the device for the node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Refusals(BTreeMap<String, Reason>);
 
 impl Refusals {
     /// Why the device, with its current parameters, is not used for the node.

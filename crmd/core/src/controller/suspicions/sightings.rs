@@ -13,10 +13,10 @@ use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::{NodeId, RingId, View};
 
 use super::devices::DeviceUse;
-use super::refusals::{Reason, Refusals};
 use crate::controller::cib::replica::Chain;
 use crate::controller::context::Context;
 use crate::controller::fencing::devices::power_devices;
+use crate::controller::fencing::stored::{Reason, Refusals};
 use crate::controller::outbox::Outbox;
 use crate::controller::{Effect, PowerQuery};
 

@@ -27,7 +27,7 @@ pub fn measured(events: &[Event], devices: &[Device]) -> Option<Duration> {
     })?;
     let [order, between @ .., fenced] = fencing else { return None };
 
-    // The fencing of a member is recorded only after the failure timeout, but its silence begins with the power cut.
+    // The record may follow much later, but the member's silence begins with the power cut.
     let began_ms = order.time_ms + order.duration_ms;
     let of_target = || between.iter().filter(|event| event.node == fenced.node);
     let suspicion = of_target().rfind(|event| event.code() == Some(Code::Suspected));

@@ -437,7 +437,7 @@ pub enum Effect {
     },
     /// Ask a fence device for the power status of a node. The query is always left to finish.
     QueryPower(Box<PowerQuery>),
-    /// A silent node is reported as off, but has not been fenced: the ring need not wait for it.
+    /// A member is reported as off, but its fencing is not recorded yet: the ring need not wait for it.
     PresumeDead(NodeId),
     /// Handle a node query on this machine: read or write a file, run a command, or reload cluster.conf.
     LookUp {

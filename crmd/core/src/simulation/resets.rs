@@ -43,6 +43,21 @@ fn a_coordinator_is_reset_once_even_if_a_client_asks_its_successor_too() {
 }
 
 #[test]
+fn the_fencing_of_a_member_does_not_wait_for_the_failure_timeout() {
+    for (nodes, asker) in [(2, 1), (2, 2), (3, 1), (3, 2)] {
+        let mut w = cluster(nodes, Model::HYPERVISOR, false);
+        w.set_timing(Timing::tolerating(std::time::Duration::from_secs(30)));
+        w.run_for(30_000);
+
+        let target = other_than(NodeId(asker));
+        let request = w.request_fencing(NodeId(asker), target, "off");
+        w.run_to("the power cut", |w| !w.is_up(target));
+        w.run_for(10_000);
+        assert!(w.acknowledged(request), "{nodes} nodes, fencing of {target}");
+    }
+}
+
+#[test]
 fn a_node_that_rejoins_just_before_the_power_cut_is_reset_once() {
     for (restarts, bmc) in [false, true].into_iter().flat_map(|it| MODELS.map(|bmc| (it, bmc))) {
         let mut w = cluster(3, Model { login: 3_000, ..bmc }, false);

@@ -24,11 +24,11 @@ use crm_rules::fencing::{WATCHDOG, is_for_other_nodes};
 use super::jobs::{Job, State};
 use super::records::{self, OPERATOR, Recorded};
 use super::{Fencing, log, not_reset};
-use crate::controller::FenceVerdict;
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::{Change, Event, FencedNode};
 use crate::controller::outbox::Outbox;
 use crate::controller::watchdogs::Watchdogs;
+use crate::controller::{Effect, FenceVerdict};
 
 /// What a delivered record means for one of the coordinator's jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -198,8 +198,20 @@ impl Fencing {
         if outcome.success {
             outcome.covers_join = covers_join;
             self.orders.note_own_success(job);
+            if is_off {
+                self.stop_waiting_for_target(cx, job, out);
+            }
         }
         out.send(Body::FenceOutcome(outcome));
+    }
+
+    /// The ring delivers nothing while a member is silent. The outcome that says why would thus wait for the failure
+    /// timeout. If the target is heard after all, the ring keeps it.
+    fn stop_waiting_for_target(&self, cx: &Context, job: u64, out: &mut Outbox) {
+        let target = self.orders.get(job).and_then(|order| cx.node_named(&order.target));
+        if let Some(node) = target.filter(|node| cx.is_member(*node) && *node != cx.local()) {
+            out.push(Effect::PresumeDead(node));
+        }
     }
 
     /// The outcome of an order has been delivered. The coordinator advances its job.

@@ -339,6 +339,9 @@ fn check_undisturbed(w: &mut World, what: &str, fault: impl FnOnce(&mut World)) 
 
 /// The service of a crashed host runs elsewhere soon after the detection, and the host rejoins without a cleanup.
 fn check_failover(w: &mut World) {
+    // The power-on of an earlier fencing would boot the host before it is missed.
+    w.run_while(60_000, |w| w.runs_fence_agent_for("r1"));
+
     let (fencings, known) = (w.remotes.fencings, w.operations.len());
     w.on_host("r1", "it crashes", |host, _| host.crash());
     w.run_while(DETECTION + w.surroundings().fencing_time() + 1_500, |w| w.places("s1").is_empty());

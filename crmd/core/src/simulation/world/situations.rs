@@ -51,7 +51,15 @@ impl World {
 
     /// The node on which a device is fencing `target`, or waits out its delay.
     pub fn fencer_of(&self, target: NodeId) -> Option<NodeId> {
-        let name = World::name(target);
+        self.fencer_of_name(&World::name(target))
+    }
+
+    /// Whether a device is switching a remote node.
+    pub fn runs_fence_agent_for(&self, host: &str) -> bool {
+        self.fencer_of_name(host).is_some()
+    }
+
+    fn fencer_of_name(&self, name: &str) -> Option<NodeId> {
         let is_it = |later: &Later| match later {
             Later::Fenced(task, _) => task.target == name,
             Later::FenceStep(agent) => agent.task.target == name,

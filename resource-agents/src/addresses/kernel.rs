@@ -122,7 +122,9 @@ impl Kernel {
             _ => None,
         });
         let links = primaries.collect::<BTreeSet<_>>().into_iter();
-        links.filter_map(|name| self.links.get(name)).for_each(promote_secondaries);
+        for link in links.filter_map(|name| self.links.get(name)) {
+            promote_secondaries(link);
+        }
     }
 
     fn request(&self, step: Step<'_>) -> Option<Request> {

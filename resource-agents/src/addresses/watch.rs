@@ -15,7 +15,8 @@ use super::entry::Entry;
 use super::kernel::{self, Kernel};
 use super::record::{self, Record};
 use crate::declare::{Code, Context, Failure, Outcome};
-use crate::ipaddr2::with_step;
+use crate::ipaddr2::precedence::Precedence;
+use crate::ipaddr2::{open, with_step};
 use crate::resident::{drain, network_events};
 
 const EXTENSION: &str = "watcher";
@@ -50,19 +51,29 @@ pub fn serve(context: &Context, wanted: &[Entry]) -> Outcome {
     let what = || "watching the addresses".to_owned();
     let own = File::from(with_step(io::stdin().as_fd().try_clone_to_owned(), what)?);
     let (events, mut kernel) = (with_step(network_events(), what)?, Kernel::open()?);
+    let mut netlink = open()?;
+    let mut precedence = Precedence::observe(&mut netlink)?;
     loop {
         let record = Record::lock(context)?;
         let metadata = with_step(own.metadata(), what)?;
         if !metadata.is_file() || metadata.nlink() == 0 {
             return Ok(Code::Ok);
         }
+
+        // The addresses work in any order.
+        let _ = precedence.give_way(&mut netlink, |ip| wanted.iter().any(|entry| entry.ip == ip));
+
         // An address with another prefix is left to the monitor: two watchers would replace each other's for ever.
         let present = kernel.present(wanted).map(|present| kernel::entries(&present));
         let absent = present.map(|present| change::dropped(wanted, &present)).unwrap_or_default();
         // What cannot be restored is reported by the next monitor.
         let _ = kernel.establish(&absent, &[], &[]);
         let _ = kernel.announce(&absent);
+        if !absent.is_empty() {
+            precedence.on_restored();
+        }
         drop(record);
+
         let _ = recv(events.as_raw_fd(), &mut [0; 64], MsgFlags::empty());
         drain(&events);
     }

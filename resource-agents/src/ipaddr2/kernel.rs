@@ -54,9 +54,9 @@ pub fn require_link(context: &Context, netlink: &mut Netlink, index: u32) -> Res
     Ok(())
 }
 
-/// Makes the kernel keep the other IPv4 addresses of a network when the first one is removed.
-pub fn promote_secondaries(link: &Link) {
+/// Makes the kernel keep the other IPv4 addresses of a network when the first one is removed. Returns false if the
+/// setting is not available, as in some containers.
+pub fn promote_secondaries(link: &Link) -> bool {
     let setting = format!("/proc/sys/net/ipv4/conf/{}/promote_secondaries", link.name);
-    // Some containers do not offer this setting, and there is no alternative.
-    let _ = std::fs::write(setting, "1");
+    std::fs::write(setting, "1").is_ok()
 }

@@ -17,6 +17,7 @@ mod monitor;
 mod namespace;
 pub mod netlink;
 pub mod network;
+pub mod precedence;
 mod record;
 pub mod restore;
 mod start;

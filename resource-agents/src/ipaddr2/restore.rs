@@ -15,6 +15,7 @@ use nix::sys::socket::{MsgFlags, recv};
 
 use super::kernel::{self, with_step};
 use super::netlink::{Netlink, Plan, is_link_local};
+use super::precedence::Precedence;
 use super::wanted::Wanted;
 use super::{announce, background};
 use crate::declare::{Code, Context, Failure, Outcome};
@@ -100,6 +101,7 @@ pub fn watch(context: &Context, wanted: &Wanted) -> Outcome {
 
     let events = with_step(network_events(), step)?;
     let mut netlink = kernel::open()?;
+    let mut precedence = Precedence::observe(&mut netlink)?;
     loop {
         with_step(marker.lock(), step)?;
         // The open file outlives its name. It has no links once a stop has removed it.
@@ -107,10 +109,13 @@ pub fn watch(context: &Context, wanted: &Wanted) -> Outcome {
         if is_marker_removed {
             return Ok(Code::Ok);
         }
+        // The address works in any order.
+        let _ = precedence.give_way(&mut netlink, |ip| ip == wanted.ip);
         let restored = restore_if_missing(context, &mut netlink, wanted)?;
         with_step(marker.unlock(), step)?;
 
         if let Some(plan) = restored {
+            precedence.on_restored();
             let _ = announce::once(&plan, wanted.packets);
         }
 

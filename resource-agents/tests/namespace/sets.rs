@@ -17,6 +17,7 @@ pub const CASES: &[Case] = &[
     ("addresses_500_come_are_announced_and_go", many),
     ("addresses_a_reload_touches_only_what_changed", reload),
     ("addresses_are_restored_until_they_are_dropped", restoration),
+    ("addresses_that_are_restored_first_give_way_to_the_nodes_own", precedence),
     ("addresses_a_probe_adds_nothing", probe),
     ("addresses_are_handed_from_one_resource_to_another", handover),
     ("addresses_link_local_ones_belong_to_their_link", link_local),
@@ -42,9 +43,21 @@ fn listed() -> Vec<String> {
 }
 
 fn remove(ip: &str, prefix: u8) {
+    change(libc::RTM_DELADDR, ip, prefix);
+}
+
+fn change(kind: u16, ip: &str, prefix: u8) {
     let index = nix::net::if_::if_nametoindex("v0").unwrap();
-    let request = route::address(libc::RTM_DELADDR, ip.parse().unwrap(), prefix, index);
+    let request = route::address(kind, ip.parse().unwrap(), prefix, index);
     Connection::open(NETLINK_ROUTE).unwrap().change(&request).unwrap();
+}
+
+fn await_addresses(is_reached: impl Fn() -> bool) {
+    let end = Instant::now() + Duration::from_secs(60);
+    while !is_reached() {
+        assert!(Instant::now() < end, "the addresses stay {:?}", listed());
+        std::thread::sleep(Duration::from_millis(10));
+    }
 }
 
 /// The kernel's notifications of addresses.
@@ -129,13 +142,7 @@ fn reload() {
 fn restoration() {
     cable("v0", "v1");
     let watched = |list| set(list).param("restore", "true");
-    let await_list = |wanted: &[&str]| {
-        let end = Instant::now() + Duration::from_secs(60);
-        while listed() != wanted {
-            assert!(Instant::now() < end, "{:?} is not {wanted:?}", listed());
-            std::thread::sleep(Duration::from_millis(10));
-        }
-    };
+    let await_list = |wanted: &[&str]| await_addresses(|| listed() == wanted);
     watched("10.91.0.1 10.91.0.2").must("start", 0);
     remove("10.91.0.1", 32);
     await_list(&["v0 10.91.0.1/32", "v0 10.91.0.2/32"]);
@@ -148,6 +155,38 @@ fn restoration() {
     assert!(unwatched.must("monitor", 1).stderr.contains("10.91.0.2/32 on v0"));
     unwatched.must("stop", 0);
     assert_eq!(listed(), [""; 0]);
+}
+
+fn precedence() {
+    const OWN: &str = "10.91.0.9";
+    cable("v0", "v1");
+    change(libc::RTM_NEWADDR, OWN, 24);
+    let services = [single("10.91.0.1"), set("10.91.0.2/24 10.91.0.3/24")]
+        .map(|call| call.param("restore", "true"));
+    for call in &services {
+        call.must("start", 0);
+    }
+
+    // Both watchers have begun once they have restored an address.
+    remove("10.91.0.1", 24);
+    remove("10.91.0.2", 24);
+    await_addresses(|| listed().len() == 4);
+
+    remove(OWN, 24);
+    await_addresses(|| listed().len() == 3);
+    change(libc::RTM_NEWADDR, OWN, 24);
+
+    let source = || {
+        let socket = std::net::UdpSocket::bind("0.0.0.0:0").ok()?;
+        socket.connect("10.91.0.200:9").ok()?;
+        Some(socket.local_addr().ok()?.ip())
+    };
+    await_addresses(|| listed().len() == 4 && source() == OWN.parse().ok());
+
+    for call in &services {
+        call.must("stop", 0);
+    }
+    assert_eq!(listed(), ["v0 10.91.0.9/24"]);
 }
 
 fn probe() {

@@ -175,7 +175,12 @@ pub fn everywhere(context: &Context, name: &str) -> Result<Vec<(String, String)>
 
 /// This resource's promotion score on a node, if it has one and the cluster answers.
 pub fn promotion_of(context: &Context, node: &str) -> Option<u32> {
-    ask(context, "crm_master", &["-l", "reboot", "-N", node, "-G", "-q"]).ok()??.parse().ok()
+    published_score(context, node)?.parse().ok()
+}
+
+/// The text of that score, which may also be one that forbids the promotion.
+pub fn published_score(context: &Context, node: &str) -> Option<String> {
+    ask(context, "crm_master", &["-l", "reboot", "-N", node, "-G", "-q"]).ok()?
 }
 
 /// Whether the cluster has promoted this resource on another node.

@@ -322,8 +322,7 @@ impl Replication<'_> {
     /// ready.
     ///
     /// The resuming is a side effect of [`Self::check_primary`], so this repeats that whole check until it reports no
-    /// problem. It gives up if no other node has published a position, or after the catch-up time; the monitor then
-    /// resumes it later.
+    /// problem. It gives up if no other server runs, or after the catch-up time; the monitor then resumes it later.
     ///
     /// Each check also advances the checkpoint. During a notification the replicas publish their position only once, so
     /// they could never reach a checkpoint that moves. The first checkpoint is therefore restored before each retry.
@@ -333,7 +332,7 @@ impl Replication<'_> {
 
         // Asynchronous replication is left to the monitor, so that it delays no failover.
         while self.check_primary()?.is_some_and(|problem| problem.code != SEMI_SYNC_OFF)
-            && !self.other_positions()?.is_empty()
+            && self.has_running_replica()?
             && begin.elapsed() < self.patience(urgency)
         {
             if let Some(checkpoint) = &first_checkpoint {
@@ -342,6 +341,13 @@ impl Replication<'_> {
             pause(begin);
         }
         Ok(())
+    }
+
+    /// A position outlasts its server, but a promotion score does not. The cluster still counts a former primary as
+    /// running if its demotion has killed it.
+    fn has_running_replica(&self) -> Result<bool, Failure> {
+        let others = self.other_positions()?;
+        Ok(others.keys().any(|node| attribute::published_score(self.context, node).is_some()))
     }
 }
 

@@ -272,6 +272,7 @@ impl<'a> Parts<'_, 'a> {
         });
         let root = &self.log.facts[self.threads.get(self.thread).root];
         let is_degraded = root.is_degraded();
+        let has_failed_check = self.facts().any(|it| it.is_unserved() && !it.awaits_answer());
         // No event marks the moment at which a rule about the time begins to hold.
         let follows_time_rule = self.catalog.has_time_rules
             && root.is(Code::TransitionBegun)
@@ -297,7 +298,7 @@ impl<'a> Parts<'_, 'a> {
             }
             Cause::Unknown if follows_time_rule => Class::Planned,
             Cause::Condition { .. } | Cause::Unknown => Class::Failure,
-            _ if self.threads.is_failure(self.thread) => Class::Failure,
+            _ if self.threads.is_failure(self.thread) || has_failed_check => Class::Failure,
             _ => Class::Planned,
         }
     }

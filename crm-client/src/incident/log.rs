@@ -103,6 +103,11 @@ impl<'a> Fact<'a> {
         self.is(Code::Condition) && faults.contains(&self.action.as_str())
     }
 
+    /// Whether it is a report that an instance has not answered since its start, and still has time.
+    pub fn awaits_answer(&self) -> bool {
+        self.is(Code::Condition) && self.action == ANSWER_AWAITED
+    }
+
     pub fn is_recorded_by(&self, node: &str) -> bool {
         self.recorders.iter().any(|it| it == node)
     }

@@ -128,8 +128,8 @@ fn assign(log: &Log<'_>, threads: &mut Threads<'_>, repair: &Repair) -> Option<u
     None
 }
 
-/// A start does not end an outage if the service gives no answer afterwards. After a failure, the wait for that answer and
-/// a failed check therefore belong to the same incident.
+/// A start does not end an outage if the service gives no answer afterwards. The wait for that answer and a failed check
+/// therefore belong to the same incident.
 fn continue_outages(log: &Log<'_>, threads: &mut Threads<'_>, pieces: &mut [Piece<'_>]) {
     pieces.sort_by_key(|piece| (piece.gap.service, piece.gap.possible));
     // By service: the origin of its latest outage, and the end of that.
@@ -138,12 +138,14 @@ fn continue_outages(log: &Log<'_>, threads: &mut Threads<'_>, pieces: &mut [Piec
     for piece in pieces.iter_mut().filter(|piece| piece.gap.kind == OutageKind::Down) {
         let (from, mut until) = piece.gap.possible;
 
+        let sign = &log.facts[piece.gap.sign];
+        let has_never_answered = sign.is_unserved() && piece.gap.noticed == Some(from);
+
         if let Some(&(Origin::Thread(earlier), end)) = latest.get(&piece.gap.service)
             && from <= end.saturating_add(LAG_MS)
-            && threads.is_failure(earlier)
+            && (threads.is_failure(earlier) || has_never_answered)
         {
             until = until.max(end);
-            let sign = &log.facts[piece.gap.sign];
             match piece.origin {
                 Origin::Event(_) if sign.is(Code::ServiceDown) => {
                     piece.origin = Origin::Thread(earlier);

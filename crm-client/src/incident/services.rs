@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use crm_api::event::Code;
+use crm_core::agents::{Facts, Manages};
 use crm_core::cib::{Element, remote};
 use crm_core::model::status::history::{ResourceHistory, base};
 use crm_core::model::status::{self, NodeState, Standing};
@@ -71,6 +72,8 @@ pub struct Catalog {
     former_services: HashMap<usize, Vec<(u64, usize)>>,
     /// The parts that are configured for semi-synchronous replication.
     semi_synchronous: HashSet<usize>,
+    /// The parts that are IP addresses.
+    addresses: HashSet<usize>,
     /// The remote and guest nodes.
     remote_nodes: HashSet<String>,
     /// The guest node in each container.
@@ -256,6 +259,10 @@ impl Catalog {
         self.needs_promotion(part) && self.semi_synchronous.contains(&part)
     }
 
+    pub fn is_address(&self, part: usize) -> bool {
+        self.addresses.contains(&part)
+    }
+
     /// How many instances of a part may run.
     pub fn limit(&self, part: usize) -> Option<usize> {
         let service = &self.services[self.parts[part].service];
@@ -384,6 +391,9 @@ impl Catalog {
                         .add_part(id, Part { service, is_needed, is_disabled, signals_failures });
                     self.semi_synchronous
                         .extend(is_semi_synchronous(cib, inner, agent).then_some(part));
+                    if Facts::of_element(agent).manages == Manages::Address {
+                        self.addresses.insert(part);
+                    }
                     self.guests.extend(meta(inner, "remote-node").map(|it| (id.into(), it.into())));
                 }
             }

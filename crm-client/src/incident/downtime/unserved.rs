@@ -7,7 +7,7 @@ use crm_api::event::Code;
 use super::absence::Nodes;
 use super::gaps::Gap;
 use super::lives::Life;
-use crate::incident::log::Log;
+use crate::incident::log::{Fact, Log};
 use crate::incident::services::Catalog;
 use crate::incident::spans::OPEN;
 use crate::incident::types::OutageKind;
@@ -50,18 +50,53 @@ pub fn find<'a>(
             continue;
         }
 
+        // A new daemon does not report the end of its predecessor's conditions.
+        let restarted_at = nodes.next_time(node, &[Code::Started], fact.time);
+        let reported_end = ends.get(&key).copied().unwrap_or(OPEN).min(restarted_at);
+        let report = Report { at, fact, reported_end };
+
         // A clone is up while it has another instance. If that fails too, the coordinator records the outage.
         let serves_elsewhere = |other: &Life<'_>| {
             let (from, until) = other.certain();
             other.part == part && other.node != node && (from..until).contains(&fact.time)
         };
-        if lives.iter().any(serves_elsewhere) {
-            continue;
+        if !lives.iter().any(serves_elsewhere) {
+            gaps.extend(report.gap_in(life, catalog));
         }
 
-        // A new daemon does not report the end of its predecessor's conditions.
-        let restarted_at = nodes.next_time(node, &[Code::Started], fact.time);
-        let reported_end = ends.get(&key).copied().unwrap_or(OPEN).min(restarted_at);
+        let addresses = lives.iter().filter(|other| report.has_driven_away(other, part, catalog));
+        gaps.extend(addresses.filter_map(|address| report.gap_in(address, catalog)));
+    }
+    gaps
+}
+
+/// The report that an instance cannot serve.
+struct Report<'l, 'a> {
+    at: usize,
+    fact: &'l Fact<'a>,
+    reported_end: u64,
+}
+
+impl<'a> Report<'_, 'a> {
+    /// Whether a life is that of another service's address, which has led clients to the faulty `part` and has left for
+    /// that reason.
+    fn has_driven_away(&self, life: &Life<'_>, part: usize, catalog: &Catalog) -> bool {
+        let Report { fact, .. } = self;
+        if !catalog.is_address(life.part) || life.node != fact.subject() || fact.awaits_answer() {
+            return false;
+        }
+
+        let [own, other] = [part, life.part].map(|part| catalog.service_at(part, fact.time));
+        let is_connected = catalog.services[own].circle == catalog.services[other].circle;
+        let (up_since, end) = life.certain();
+        let reaction = fact.time.saturating_sub(LAG_MS)..fact.time + RECOVERY_MS;
+
+        own != other && is_connected && up_since <= fact.time && reaction.contains(&end)
+    }
+
+    /// The part of a life in which nobody was served.
+    fn gap_in(&self, life: &Life<'a>, catalog: &Catalog) -> Option<Gap<'a>> {
+        let Report { at, fact, reported_end } = *self;
         let (up_since, life_end) = life.certain();
 
         let last_answer = fact.time.saturating_sub(fact.duration);
@@ -79,15 +114,14 @@ pub fn find<'a>(
         // A service that has never answered counts as down from its start.
         let noticed = if from == up_since && fact.duration > 0 { from } else { fact.time };
 
-        let service = catalog.service_at(part, fact.time);
-        gaps.extend((from < until).then(|| Gap {
+        let service = catalog.service_at(life.part, fact.time);
+        (from < until).then(|| Gap {
             certain: Vec::from_iter(
                 (certain_from < certain_until).then_some((certain_from, certain_until)),
             ),
             noticed: Some(noticed),
-            from: BTreeSet::from([node]),
+            from: BTreeSet::from([fact.subject()]),
             ..Gap::new(service, OutageKind::Down, (from, until), at)
-        }));
+        })
     }
-    gaps
 }

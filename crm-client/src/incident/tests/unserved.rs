@@ -1,6 +1,6 @@
 //! Services that ran, but failed their checks.
 
-use crm_core::scalar::condition::{NO_ANSWER, NO_GREETING};
+use crm_core::scalar::condition::{ANSWER_AWAITED, NO_ANSWER, NO_GREETING};
 
 use super::*;
 
@@ -11,6 +11,21 @@ impl Story {
         event.action = NO_ANSWER.into();
         event.reason = "it fails its check".into();
         event.duration_ms = if code == Code::Condition { 10_000 } else { 0 };
+    }
+
+    /// An administrator restarts `app`, which has not answered 10 s after its start at 62 s. That wait ends at `end`.
+    fn with_slow_restart(end: u64) -> Story {
+        let mut story = Story::new();
+        let commit = story.add(60_000, Code::Commit, "n1", &[]).id;
+        let plan = story.plan(60_010, &[commit]);
+        story.op(60_200, "stop", "app", "n1", plan);
+        story.op(62_000, "start", "app", "n1", plan);
+
+        for (time, code) in [(72_000, Code::Condition), (end, Code::ConditionEnded)] {
+            story.report_no_answer(time, code);
+            story.entries.last_mut().unwrap().event.action = ANSWER_AWAITED.into();
+        }
+        story
     }
 }
 
@@ -89,4 +104,58 @@ fn a_common_cause_is_one_incident_with_one_outage() {
 
     let incident = story.only();
     assert_eq!((incident.outages.len(), outage(&incident, "web").at_most_ms), (1, 103_000));
+}
+
+#[test]
+fn a_slow_first_answer_prolongs_a_planned_restart() {
+    let incident = Story::with_slow_restart(80_000).only();
+
+    assert_eq!((incident.class, incident.outages.len()), (Class::Planned, 1));
+    assert!((19_500..=20_500).contains(&outage(&incident, "web").at_most_ms), "{incident:?}");
+}
+
+#[test]
+fn a_restart_after_which_the_service_never_answers_is_one_failure() {
+    let mut story = Story::with_slow_restart(160_000);
+    story.report_no_answer(160_000, Code::Condition);
+    story.entries.last_mut().unwrap().event.duration_ms = 98_000;
+    story.report_no_answer(180_000, Code::ConditionEnded);
+
+    let incident = story.only();
+    assert!(matches!(incident.cause, Cause::Commit { .. }), "{incident:?}");
+    assert_eq!((incident.class, incident.outages.len()), (Class::Failure, 1));
+    assert!((119_500..=120_500).contains(&outage(&incident, "web").at_most_ms), "{incident:?}");
+}
+
+#[test]
+fn an_address_is_down_while_the_instance_beside_it_does_not_answer() {
+    let mut cib = cib();
+    let configuration = cib.child_or_insert("configuration");
+    for (section, object) in [
+        ("resources", "<primitive id='vip' class='ocf' provider='crm' type='IPaddr2'/>"),
+        ("constraints", "<rsc_colocation id='c' score='INFINITY' rsc='vip' with-rsc='pings'/>"),
+    ] {
+        configuration.child_or_insert(section).push(parse(object).unwrap());
+    }
+
+    let mut story = Story::new();
+    let commit = story.add(1000, Code::Commit, "n1", &[]).id;
+    let plan = story.plan(1010, &[commit]);
+    story.op(1200, "start", "vip", "n1", plan);
+
+    story.report_no_answer(60_000, Code::Condition);
+    story.entries.last_mut().unwrap().event.resource = "ping".into();
+    let mark = story.add(60_010, Code::Attribute, "n1", &[]);
+    mark.action = "#avoid-ping".into();
+    let mark = mark.id;
+
+    let plan = story.plan(60_020, &[mark]);
+    story.op(60_200, "stop", "vip", "n1", plan);
+    story.op(60_400, "start", "vip", "n2", plan);
+
+    let incidents = Analysis::new(&story.merged(), Some(&cib), T0 + 1_000_000).incidents;
+    let [incident] = &incidents[..] else { panic!("{incidents:?}") };
+    let [outage] = &incident.outages[..] else { panic!("{incident:?}") };
+    assert_eq!(outage.service, "vip");
+    assert!(outage.at_least_ms >= 8000 && outage.at_most_ms <= 13_500, "{outage:?}");
 }

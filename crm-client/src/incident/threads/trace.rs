@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 use crm_api::event::{Code, PreviousEnd};
 use crm_api::proto::Event;
 use crm_core::model::marks;
+use crm_core::model::status::history::base;
 
 use super::{Kind, Thread, Threads, blackout};
 use crate::incident::contact::Contacts;
@@ -43,6 +44,7 @@ impl<'a> Threads<'a> {
             unknown: None,
             disks: HashMap::new(),
             failures: HashMap::new(),
+            starts: HashMap::new(),
             quorum: HashMap::new(),
             duplicates: HashMap::new(),
         };
@@ -71,6 +73,8 @@ struct Tracer<'l, 'a> {
     disks: HashMap<&'a str, (usize, u64)>,
     /// The newest failure of each resource.
     failures: HashMap<&'a str, usize>,
+    /// The newest start or promotion of each resource on each node.
+    starts: HashMap<(&'a str, &'a str), usize>,
     /// The thread of each resource that was found on several nodes, and has not been stopped since.
     duplicates: HashMap<&'a str, usize>,
     /// The thread in which each node has last lost quorum, and until when.
@@ -95,6 +99,7 @@ impl<'a> Tracer<'_, 'a> {
             }
             Code::TransitionEnded | Code::Output | Code::Stopped | Code::Exited => return None,
             Code::Regrouped | Code::Renamed | Code::RenamedInPlace => return None,
+            Code::Condition if let Some(thread) = self.start_behind_wait(fact) => thread,
             Code::Condition if fact.is_unserved() => {
                 let thread = self.begin(at, Kind::Failure);
                 self.concern(thread, &fact.resource, fact.time);
@@ -209,6 +214,12 @@ impl<'a> Tracer<'_, 'a> {
             | Code::PowerUnknown
             | Code::LeaseOverrun => inherited?,
         })
+    }
+
+    /// The wait for the first answer is a part of the start.
+    fn start_behind_wait(&self, fact: &Fact<'a>) -> Option<usize> {
+        let start = self.starts.get(&(base(&fact.event.resource), fact.subject()))?;
+        self.threads.of_event(*start).filter(|_| fact.awaits_answer())
     }
 
     /// The thread of the fault for which the coordinator has set or removed a mark.
@@ -389,6 +400,9 @@ impl<'a> Tracer<'_, 'a> {
         let (closest, transition) = (self.closest(at), self.log.cause(at, Code::TransitionBegun));
         if fact.action == "stop" && !fact.failed {
             self.duplicates.remove(fact.resource.as_str());
+        }
+        if matches!(fact.action.as_str(), "start" | "promote") {
+            self.starts.insert((base(&fact.event.resource), fact.subject()), at);
         }
         if let Some(thread) = self.without_quorum(fact, transition) {
             return Some(thread);

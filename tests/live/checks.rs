@@ -152,7 +152,10 @@ fn restart(s: &Stage) -> Result<(), Failed> {
 
     s.sh("n1", "echo 81 > /srv/port")?;
     refuses(s, "n2", "crm resource restart web", "shop has not passed its check on n1")?;
-    await_state(s, "up", "n2")
+    await_state(s, "up", "n2")?;
+
+    s.sh("n1", "crm resource cleanup shop 2> /srv/said && ! grep nothing /srv/said")?;
+    until(s, "! crm status | grep node-avoided")
 }
 
 fn stack(s: &Stage) -> Result<(), Failed> {

@@ -1,7 +1,8 @@
 //! Roles and other meta attributes of resources, and their operation histories.
 
 use crm_api::proto::CleanupRequest;
-use crm_core::cib::restart;
+use crm_core::cib::{Element, restart};
+use crm_core::model::marks;
 use crm_language::configuration::Configuration;
 
 use crate::action::Scope;
@@ -92,11 +93,22 @@ impl Client<'_> {
                 CleanupRequest { resource, others, node, failed_only, ..Default::default() };
             cleaned = cleanup(self.access, &cib, &request)?;
         }
-        if cleaned.is_empty() {
+        if cleaned.is_empty() && !has_marks(&cib, &ids, scope.node.as_deref()) {
             self.note("there was nothing to clean up");
         }
         Ok(cleaned)
     }
+}
+
+/// Whether a cleanup of these resources ends what the rule for unserved services remembers. An empty ID means all.
+fn has_marks(cib: &Element, ids: &[String], node: Option<&str>) -> bool {
+    let covers = |id: &String, resource: &str| {
+        id.is_empty() || cib.find_id(id).is_some_and(|top| top.find_id(resource).is_some())
+    };
+
+    marks::all(cib).iter().any(|mark| {
+        node.is_none_or(|node| node == mark.node) && ids.iter().any(|id| covers(id, &mark.resource))
+    })
 }
 
 /// An explicit role replaces a restart that is in progress.

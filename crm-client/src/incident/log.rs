@@ -13,6 +13,8 @@ use crate::history::{Entry, Merged};
 
 /// How long an event may be recorded after it has happened, because it passes the executor, the ring and the main loop.
 pub const LATENCY_MS: u64 = 500;
+/// How long a node may take to notice a change of a condition: the interval of a check, and one tick of its daemon.
+pub const CONDITION_LAG_MS: u64 = 3000;
 /// How long a remote node may be silent before it is lost: the default interval and timeout of its connection's monitor.
 const REMOTE_TIMEOUT_MS: u64 = 90_000;
 /// Larger times and durations are cut, so that sums of them cannot overflow.

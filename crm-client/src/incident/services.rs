@@ -7,11 +7,12 @@ use crm_core::agents::{Facts, Manages};
 use crm_core::cib::{Element, remote};
 use crm_core::model::status::history::{ResourceHistory, base};
 use crm_core::model::status::{self, NodeState, Standing};
+use crm_core::scalar::condition::{NO_GREETING, VOLUME_STALLED};
 use crm_core::scalar::{self, Implementation, semi_sync};
 use crm_lrm::operation::signals_failures;
 use serde::{Deserialize, Serialize};
 
-use super::log::{Fact, Log};
+use super::log::{CONDITION_LAG_MS, Fact, Log};
 use super::renames::Lineage;
 use super::spans::{OPEN, Span};
 
@@ -74,6 +75,8 @@ pub struct Catalog {
     semi_synchronous: HashSet<usize>,
     /// The parts that are IP addresses.
     addresses: HashSet<usize>,
+    /// The longest interval of each part's monitors.
+    monitor_intervals: HashMap<usize, u64>,
     /// The remote and guest nodes.
     remote_nodes: HashSet<String>,
     /// The guest node in each container.
@@ -108,6 +111,14 @@ fn is_semi_synchronous(cib: &Element, primitive: &Element, agent: &Element) -> b
     let is_on = scalar::parse_bool(value.unwrap_or(semi_sync::DEFAULT)) == Some(true);
 
     agent.attr("type") == Some("mysql") && is_on && is_built_in()
+}
+
+/// In milliseconds, and 0 without a monitor.
+fn longest_monitor_interval(primitive: &Element, agent: &Element) -> u64 {
+    let sections = [primitive, agent].into_iter().filter_map(|source| source.child("operations"));
+    let operations = sections.flat_map(Element::children);
+    let monitors = operations.filter(|op| op.attr("name") == Some("monitor"));
+    monitors.map(|op| scalar::parse_interval(op.attr("interval"))).max().map_or(0, u64::from)
 }
 
 fn is_stopped(resource: &Element) -> bool {
@@ -263,6 +274,16 @@ impl Catalog {
         self.addresses.contains(&part)
     }
 
+    /// The earliest time at which a reported condition may have begun. An agent measures a fault only from the run of
+    /// its monitor that meets it.
+    pub fn earliest_onset(&self, report: &Fact<'_>) -> u64 {
+        let is_from_agent = [NO_GREETING, VOLUME_STALLED].contains(&report.action.as_str());
+        let part = self.part_of(&report.resource).filter(|_| is_from_agent);
+        let interval = part.and_then(|part| self.monitor_intervals.get(&part).copied());
+
+        report.time.saturating_sub(report.duration + interval.unwrap_or(0) + CONDITION_LAG_MS)
+    }
+
     /// How many instances of a part may run.
     pub fn limit(&self, part: usize) -> Option<usize> {
         let service = &self.services[self.parts[part].service];
@@ -357,6 +378,19 @@ impl Catalog {
         self.add_part(name, part)
     }
 
+    /// `agent` is the primitive itself, or its template.
+    fn note_agent(&mut self, part: usize, primitive: &Element, agent: &Element) {
+        let manages = Facts::of_element(agent).manages;
+        if manages == Manages::Address {
+            self.addresses.insert(part);
+        }
+
+        // The executor follows DRBD by itself, and not through its monitors.
+        if manages != Manages::Drbd {
+            self.monitor_intervals.insert(part, longest_monitor_interval(primitive, agent));
+        }
+    }
+
     fn read_configuration(&mut self, cib: &Element) {
         let Some(resources) = cib.at(&["configuration", "resources"]) else { return };
         let remote_nodes = cib.child("configuration").into_iter().flat_map(remote::nodes);
@@ -391,9 +425,7 @@ impl Catalog {
                         .add_part(id, Part { service, is_needed, is_disabled, signals_failures });
                     self.semi_synchronous
                         .extend(is_semi_synchronous(cib, inner, agent).then_some(part));
-                    if Facts::of_element(agent).manages == Manages::Address {
-                        self.addresses.insert(part);
-                    }
+                    self.note_agent(part, inner, agent);
                     self.guests.extend(meta(inner, "remote-node").map(|it| (id.into(), it.into())));
                 }
             }

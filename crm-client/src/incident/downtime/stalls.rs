@@ -20,8 +20,6 @@ use crate::incident::types::OutageKind;
 const RECONNECTION_MS: u64 = 5000;
 /// How long the primary's monitor may take to suspend the waiting.
 const SUSPENSION_MS: u64 = 60_000;
-/// By how much the report of a hang may understate its length.
-const HANG_LAG_MS: u64 = 5000;
 
 /// The loss of a replica.
 struct Loss {
@@ -131,7 +129,7 @@ impl<'r, 'a> Replication<'r, 'a> {
 
         (fact.action == NO_GREETING).then(|| Loss {
             sign: at,
-            from: fact.time.saturating_sub(fact.duration + HANG_LAG_MS),
+            from: self.catalog.earliest_onset(fact),
             returned_at: self.next_start(fact.subject(), fact.latest()),
             settled_at: fact.latest(),
         })

@@ -7,13 +7,11 @@ use crm_api::event::Code;
 use super::absence::Nodes;
 use super::gaps::Gap;
 use super::lives::Life;
-use crate::incident::log::{Fact, Log};
+use crate::incident::log::{CONDITION_LAG_MS, Fact, Log};
 use crate::incident::services::Catalog;
 use crate::incident::spans::OPEN;
 use crate::incident::types::OutageKind;
 
-/// How long a node may take to notice a change: the interval of a check, and one tick of its daemon.
-const LAG_MS: u64 = 3000;
 /// A condition also ends when its monitor is canceled, which precedes the stop or the demotion by up to this time.
 const RECOVERY_MS: u64 = 20_000;
 
@@ -46,7 +44,8 @@ pub fn find<'a>(
         };
         let Some(life) = own_lives.rfind(precedes) else { continue };
         // A former primary that hangs as a replica keeps nobody from being served.
-        if life.end.is_some_and(|end| end.at.latest_ms.saturating_add(LAG_MS) < fact.time) {
+        if life.end.is_some_and(|end| end.at.latest_ms.saturating_add(CONDITION_LAG_MS) < fact.time)
+        {
             continue;
         }
 
@@ -89,7 +88,7 @@ impl<'a> Report<'_, 'a> {
         let [own, other] = [part, life.part].map(|part| catalog.service_at(part, fact.time));
         let is_connected = catalog.services[own].circle == catalog.services[other].circle;
         let (up_since, end) = life.certain();
-        let reaction = fact.time.saturating_sub(LAG_MS)..fact.time + RECOVERY_MS;
+        let reaction = fact.time.saturating_sub(CONDITION_LAG_MS)..fact.time + RECOVERY_MS;
 
         own != other && is_connected && up_since <= fact.time && reaction.contains(&end)
     }
@@ -100,15 +99,16 @@ impl<'a> Report<'_, 'a> {
         let (up_since, life_end) = life.certain();
 
         let last_answer = fact.time.saturating_sub(fact.duration);
-        let from = last_answer.saturating_sub(LAG_MS).max(up_since);
+        let from = catalog.earliest_onset(fact).max(up_since);
         let is_stopped_next = life_end <= reported_end.saturating_add(RECOVERY_MS);
         let until = if is_stopped_next { life_end } else { reported_end };
-        let certain_from = if fact.duration == 0 { fact.time } else { last_answer + LAG_MS / 2 };
+        let certain_from =
+            if fact.duration == 0 { fact.time } else { last_answer + CONDITION_LAG_MS / 2 };
         let certain_from = certain_from.max(from);
         let certain_until = match reported_end {
             OPEN => life_end,
             _ if life_end <= reported_end => life_end,
-            _ => reported_end.saturating_sub(LAG_MS),
+            _ => reported_end.saturating_sub(CONDITION_LAG_MS),
         };
 
         // A service that has never answered counts as down from its start.

@@ -81,6 +81,24 @@ fn the_silence_of_a_server_counts_and_its_failed_monitor_is_the_same_incident() 
 }
 
 #[test]
+fn a_server_may_have_been_silent_for_one_interval_of_its_monitor_longer() {
+    let mut cib = cib();
+    let monitor = "<operations><op id='m10' name='monitor' interval='10s'/></operations>";
+    cib.find_id_mut("app").unwrap().push(parse(monitor).unwrap());
+
+    let mut story = Story::new();
+    for (time, code) in [(60_000, Code::Condition), (70_000, Code::ConditionEnded)] {
+        let report = story.add(time, code, "n1", &[]);
+        report.resource = "app".into();
+        report.action = NO_GREETING.into();
+        report.duration_ms = 30_000;
+    }
+
+    let incidents = Analysis::new(&story.merged(), Some(&cib), T0 + 1_000_000).incidents;
+    assert_eq!(outage(&incidents[0], "web").at_most_ms, 53_000);
+}
+
+#[test]
 fn a_common_cause_is_one_incident_with_one_outage() {
     let mut story = Story::new();
     story.report_no_answer(60_000, Code::Condition);

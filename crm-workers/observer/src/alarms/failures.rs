@@ -1,6 +1,6 @@
 //! The failures in the history. The cluster repairs many of them before any finding is seen.
 
-use crm_client::incident::{Cause, Class, Incident, OutageKind};
+use crm_client::incident::{Cause, Class, Incident, Outage, OutageKind};
 use serde::{Deserialize, Serialize};
 
 /// Only so many of the newest failures are considered.
@@ -60,14 +60,15 @@ fn failure(incident: &Incident) -> Option<Failure> {
 
     // These are states, which their findings report if they last.
     let is_state = matches!(incident.cause, Cause::DiskFailed { .. } | Cause::Condition { .. });
-    if incident.class != Class::Failure || is_state && !has_outage {
+    let has_blocked_writes =
+        incident.outages.iter().any(|outage| outage.kind == OutageKind::WritesBlocked);
+    if incident.class != Class::Failure || is_state && !has_outage && !has_blocked_writes {
         return None;
     }
 
-    let may_have_outage = incident.outages.iter().any(|outage| {
-        outage.kind == OutageKind::WritesBlocked
-            || outage.kind == OutageKind::Unknown && outage.ended.is_some()
-    });
+    let was_unknown =
+        |outage: &Outage| outage.kind == OutageKind::Unknown && outage.ended.is_some();
+    let may_have_outage = has_blocked_writes || incident.outages.iter().any(was_unknown);
     let has_impact =
         (has_outage || may_have_outage) && outages().all(|outage| outage.ended.is_some());
 

@@ -58,6 +58,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crm_api::proto::StateReply;
 use crm_api::trouble::Trouble;
 use crm_assess::{Situation, avoided};
 use crm_core::cib::{Element, upgrade};
@@ -67,6 +68,7 @@ use crm_core::model::properties::{Properties, name, override_value};
 use crm_core::model::status;
 use crm_core::model::status::planning::{self, hold_on_remote_node};
 use crm_core::rules::Moment;
+use crm_core::scalar::condition::ANSWER_AWAITED;
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
 use schemars::JsonSchema;
@@ -250,6 +252,12 @@ pub struct Assessment {
 }
 
 impl Assessment {
+    /// Whether the cluster has no work in progress. The wait for a service's first answer is a part of its start.
+    pub fn is_idle(&self, state: &StateReply) -> bool {
+        let mut conditions = self.problems.iter().filter_map(|problem| problem.condition.as_ref());
+        state.idle && !conditions.any(|condition| condition.code == ANSWER_AWAITED)
+    }
+
     /// Assesses a document in a current schema. `daemon` is none for a file; `now` is in seconds of the epoch.
     pub fn new(cib: &Element, daemon: Option<&Daemon>, now: i64) -> Assessment {
         let cib = cib.clone();

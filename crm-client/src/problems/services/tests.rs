@@ -241,6 +241,26 @@ fn an_instance_that_would_take_over_with_a_loss_is_no_protection() {
 }
 
 #[test]
+fn the_wait_for_a_first_answer_is_work_in_progress() {
+    for (code, is_idle) in [("answer-awaited", false), ("check-unusable", true)] {
+        let mut pair = Pair::new();
+        pair.daemon.reply.as_mut().unwrap().add_trouble(&Trouble::Condition {
+            resource: "db".into(),
+            node: "n1".into(),
+            code: code.into(),
+            severity: Warning,
+            progress: None,
+            text: code.into(),
+            advice: "read its log".into(),
+            delay_s: None,
+        });
+
+        let state = StateReply { idle: true, ..Default::default() };
+        assert_eq!(pair.assess().is_idle(&state), is_idle, "{code}");
+    }
+}
+
+#[test]
 fn a_peer_whose_disk_has_stalled_is_no_broken_link() {
     let mut pair = Pair::new();
     for (node, code) in [("n1", PEER_UNREACHABLE), ("n2", "volume-stalled")] {

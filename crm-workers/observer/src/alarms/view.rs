@@ -60,7 +60,7 @@ impl View {
         let view = View {
             now,
             local_node: state.local_node.clone(),
-            is_idle: state.idle,
+            is_idle: assessment.is_idle(state),
             is_quorate: state.quorate,
             is_surveyed: surveyed.is_some(),
             problems: [assessment.problems.clone(), surveyed.unwrap_or_default()].concat(),

@@ -178,7 +178,7 @@ fn update_states(
     let situation = Situation {
         services: &assessment.services,
         problems: &assessment.problems,
-        is_idle: daemon_state.idle,
+        is_idle: assessment.is_idle(daemon_state),
         is_quorate: daemon_state.quorate,
         now,
     };

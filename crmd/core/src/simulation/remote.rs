@@ -183,7 +183,7 @@ const FAULTS: &[Event] = &[
         w.on_host(h, "its stops fail", |host, _| host.cannot_stop = true)
     }),
     ("guest's resource fails", 2, |w, _, _| w.break_resource("vm")),
-    ("host repaired", 12, |w, _, h| w.on_host(h, "it is repaired", |host, now| host.repair(now))),
+    ("host repaired", 12, |w, _, h| repair_host(w, h)),
     ("holder crashes", 5, |w, n, h| w.crash(holder(w, h, n))),
     ("holder loses quorum", 5, |w, n, h| w.split(&[holder(w, h, n)])),
     ("holder loses its whole network", 3, |w, n, h| {
@@ -293,12 +293,16 @@ fn await_complete(w: &mut World, what: &str) {
     assert!(is_complete(w), "{what}: holders {holders:?}, services {places:?}, {:?}", w.troubles());
 }
 
+/// An agent would not confirm that a host is off while it runs, so the administrator waits for that agent.
+fn repair_host(w: &mut World, name: &str) {
+    w.run_while(60_000, |w| w.is_held_off(name));
+    w.on_host(name, "it is repaired", |host, now| host.repair(now));
+}
+
 /// Repairs everything, again if fencing that was under way has powered something off.
 fn repair(w: &mut World) {
     for _ in 0..2 {
-        HOSTS
-            .into_iter()
-            .for_each(|name| w.on_host(name, "it is repaired", |host, now| host.repair(now)));
+        HOSTS.into_iter().for_each(|name| repair_host(w, name));
         w.heal_and_rest();
     }
 }
@@ -457,6 +461,14 @@ fn seeds_that_have_found_faults() {
     life(70_100_359);
     // A plan is made while a guest that the partition has never reached is migrating.
     life(81_118);
+    // The last member has no quorum, and a stop has failed on a host whose holder restarts.
+    life(7_109_854);
+}
+
+/// The guest is lost, and the daemon on its machine's node crashes before it has stopped that machine.
+#[test]
+fn a_guest_is_not_taken_for_fenced_before_its_machine_is_probed() {
+    life(7_109_653);
 }
 
 const PLAIN: Layout = Layout {

@@ -14,13 +14,13 @@ use std::collections::BTreeSet;
 use crm_core::cib::Element;
 use crm_core::model::status::history::{Call, Outcome, TransitionKey};
 use crm_core::model::status::holds::Hold;
-use crm_core::model::status::{self, Standing, StatusMut};
+use crm_core::model::status::{self, Standing, StatusMut, remote_state};
 use crm_core::scheduler::model::QuorumPolicy;
-use crm_core::transition::ActionKind;
+use crm_core::transition::{Action, ActionKind};
 use crm_messaging::group::NodeId;
 
 use super::{Selection, Situation, Verdict};
-use crate::actions::executor_of;
+use crate::actions::{executor_of, is_fencing};
 use crate::leases::{holds_in_force, is_left_alone};
 
 /// The exit code of a monitor that finds a promoted instance.
@@ -103,5 +103,15 @@ pub(super) fn omit_operations(situation: &Situation<'_>, selection: &mut Selecti
         action.kind == ActionKind::RscOp
             && executor_of(action).is_some_and(|node| absent.contains(node))
     });
+
+    // A minority may fence only the remote nodes that its members hold, and an absent node only looks like a member.
+    if !situation.has_quorum && !situation.properties().ignores_quorum() {
+        let holder_of_target = |fencing: &Action| {
+            remote_state::find(situation.cib, &fencing.node.as_ref()?.name)?.holder()
+        };
+        selection.omit(|action| {
+            is_fencing(action) && holder_of_target(action).is_some_and(|node| absent.contains(node))
+        });
+    }
     Verdict::Reduced
 }

@@ -236,6 +236,11 @@ pub static RULES: &[Rule] = &[
         Omit(Shared(absent::omit_operations)),
     ),
     rule(
+        "unprobed-machine",
+        "a guest is not taken for stopped before its virtual machine has been probed",
+        Omit(Shared(probes::omit_guest_fencing)),
+    ),
+    rule(
         "outdated-fencing",
         "a partition whose configuration may be outdated fences no node",
         Omit(Shared(quorum::omit_fencing)),

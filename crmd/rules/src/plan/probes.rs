@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::model::status::history;
-use crm_core::transition::{Action, ActionIx, Graph, Presence};
+use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Presence};
 
 use super::dependencies::awaited_by;
+use super::{Selection, Situation, Verdict};
 
 /// The rule `probe-before-promoting`: a resource is promoted only when all its probes are done.
 ///
@@ -102,6 +103,36 @@ pub(super) fn before_leaving(graph: &mut Graph) {
     for (probe, shutdown) in edges {
         graph.order(probe, shutdown, Presence::Trigger);
     }
+}
+
+/// The rule `unprobed-machine`: omits the fencing of a guest whose virtual machine is being probed, and only seems
+/// stopped.
+///
+/// That fencing is a pseudo action, which relies on the machine's stop and runs even in an aborted transition. The
+/// guest's resources would be recovered although they still run (invariant R1).
+pub(super) fn omit_guest_fencing(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
+    let is_pseudo_fencing =
+        |action: &Action| action.operation == "stonith" && action.kind == ActionKind::Pseudo;
+    let actions = || selection.graph.included().map(|(_, action)| action);
+    if !actions().any(is_pseudo_fencing) {
+        return Verdict::Complete;
+    }
+
+    let probes = actions().filter(|action| action.is_probe());
+    let probed: BTreeSet<String> =
+        probes.filter_map(|probe| Some(probe.resource.as_ref()?.id.to_string())).collect();
+
+    let cluster = &*situation.analysis().cluster;
+    let machine_of = |fencing: &Action| {
+        let guest = cluster.node_named(node_name(fencing)?)?;
+        Some(&cluster[cluster.guest_container(guest)?])
+    };
+    selection.omit(|action| {
+        is_pseudo_fencing(action)
+            && machine_of(action).is_some_and(|machine| {
+                machine.active_on.is_empty() && probed.contains(&*machine.id)
+            })
+    })
 }
 
 fn node_name(action: &Action) -> Option<&str> {

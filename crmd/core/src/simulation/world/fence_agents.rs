@@ -108,12 +108,12 @@ impl World {
     }
 
     /// Whether an agent has cut the power of a machine, and has neither restored it nor confirmed that it is off.
-    pub(super) fn is_held_off(&self, node: NodeId) -> bool {
+    pub fn is_held_off(&self, name: &str) -> bool {
         let holds = |agent: &FenceAgent| {
             matches!(
                 (&*agent.task.action, agent.next),
                 ("reboot", Step::On) | ("off", Step::Confirm)
-            ) && agent.task.target == World::name(node)
+            ) && agent.task.target == name
         };
         let mut all = self.nodes.values().flat_map(|n| n.later.values());
         all.any(|later| matches!(later, Later::FenceStep(agent) if holds(agent)))

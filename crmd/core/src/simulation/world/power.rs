@@ -56,7 +56,7 @@ impl World {
 
     /// Whether a machine is being reset, so that an administrator can neither start it nor rely on it to stay off.
     pub fn is_resetting(&self, node: NodeId) -> bool {
-        self.power.booting.contains_key(&node) || self.is_held_off(node)
+        self.power.booting.contains_key(&node) || self.is_held_off(&World::name(node))
     }
 
     pub(super) fn finish_boots(&mut self) {

@@ -5,6 +5,7 @@
 //! restarted if the service does not answer. The node that runs the parts publishes the [`Answer`] as a node attribute.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::acl::defined_values;
@@ -26,6 +27,13 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// What the name of the node attribute with an [`Answer`] begins with. The ID of the subject follows.
 const ANSWER_PREFIX: &str = "#answer-";
+
+/// Why a check cannot be made at one of its [misleading addresses](Check::misleading_addresses), and what to do.
+pub fn explain_misleading(address: IpAddr) -> String {
+    format!(
+        "{address} leads to only one instance of the clone; request localhost, so that each node asks its own"
+    )
+}
 
 /// What a check sends or runs. If it has both a URL and a command, both must succeed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,6 +111,15 @@ pub fn may_answer(resource: &Resource) -> bool {
     )
 }
 
+/// The address that a primitive configures, if it does.
+pub fn address_of(cluster: &Cluster, leaf: RscIx) -> Option<IpAddr> {
+    let resource = &cluster[leaf];
+    if resource.orphan || Facts::of(&resource.agent).manages != Manages::Address {
+        return None;
+    }
+    cluster.params(leaf, None).get("ip")?.parse().ok()
+}
+
 /// Whether an instance works on a node in the role that serves clients, and no change of that role is in progress.
 pub fn is_serving(instance: &Resource, node: NodeIx) -> bool {
     let has_role = !instance.promotable || instance.role == Role::Promoted;
@@ -158,6 +175,19 @@ impl Check {
     /// The top-level resource to which it belongs.
     pub fn service(&self, cluster: &Cluster) -> RscIx {
         cluster.top_of(self.parts[0][0])
+    }
+
+    /// The addresses at which it cannot be made. Each node has to ask its own instance of a clone, but the address of
+    /// another service leads all nodes to the same one.
+    pub fn misleading_addresses(&self, cluster: &Cluster) -> BTreeSet<IpAddr> {
+        let service = self.service(cluster);
+        if cluster[service].clone_data().is_none() || cluster[service].promotable {
+            return BTreeSet::new();
+        }
+
+        let others = cluster.top.iter().filter(|&&top| top != service);
+        let leaves = others.flat_map(|&top| cluster.leaves(top));
+        leaves.filter_map(|leaf| address_of(cluster, leaf)).collect()
     }
 
     /// The last start or promotion of its parts on a node. None if the history has no such operation, as after a cleanup.

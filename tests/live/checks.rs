@@ -32,6 +32,7 @@ const SCENES: &[Scene] = &[
     scene("a_check_that_the_service_fails_is_refused", refusal),
     scene("a_restart_succeeds_only_with_an_answer", restart),
     scene("a_group_takes_the_primary_of_its_data_along", stack),
+    scene("a_clone_is_not_asked_through_the_address_of_one_instance", cloned),
     scene("the_second_crash_moves_the_service", crashes),
     Scene { needs: &["/usr/bin/ip"], ..scene("an_address_leaves_an_interface_that_is_down", link) },
     Scene { needs: &["/usr/bin/ip"], ..scene("a_peer_that_gets_no_answer_only_warns", peer) },
@@ -156,6 +157,26 @@ fn restart(s: &Stage) -> Result<(), Failed> {
 
     s.sh("n1", "crm resource cleanup shop 2> /srv/said && ! grep nothing /srv/said")?;
     until(s, "! crm status | grep node-avoided")
+}
+
+fn cloned(s: &Stage) -> Result<(), Failed> {
+    s.up(&PAIR)?;
+    s.configure(
+        "n1",
+        "property stonith-enabled=false
+        primitive vip ocf:crm:IPaddr2 params ip=10.94.1.100 op monitor interval=10s
+        primitive web lsb:web op monitor interval=1s
+        clone shop web
+        colocation with-web inf: vip shop",
+    )?;
+    s.rest(&PAIR)?;
+
+    refuses(s, "n2", SET_CHECK, "request localhost")?;
+    s.sh("n2", &SET_CHECK.replace("crm ", "crm -F "))?;
+    until(s, "crm status | grep 'its check cannot be made: 10.94.1.100'")?;
+
+    s.sh("n2", "crm resource meta shop set check http://127.0.0.1/")?;
+    until(s, "crm status | grep '^Services up.*shop'")
 }
 
 fn stack(s: &Stage) -> Result<(), Failed> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crm_api::proto::{CommandRequest, FileCopy};
 use crm_api::topic::{MAX_URL_TIMEOUT_MS, Topic};
-use crm_core::checks::{self, Check};
+use crm_core::checks::{self, Check, address_of};
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, View as _};
 use crm_lvs::probe::url::Target;
@@ -18,7 +18,6 @@ use crate::client::Client;
 use crate::commit::Commit;
 use crate::error::{Reason, Result};
 use crate::predict::as_it_is;
-use crate::service::asking::address_of;
 
 /// The checks of a document; none if the scheduler cannot read it, which the commit itself reports.
 fn checks_of(cib: &Element) -> Option<(Cluster, Vec<Check>)> {
@@ -59,6 +58,20 @@ fn refuse_orphaned_checks(
     Ok(())
 }
 
+/// Refuses the check of a clone that all nodes would send to the same instance.
+fn refuse_misleading_check(cluster: &Cluster, check: &Check) -> Result<()> {
+    let misleading = check.misleading_addresses(cluster);
+    let Some(address) = requested_address(check).filter(|address| misleading.contains(address))
+    else {
+        return Ok(());
+    };
+
+    let service = &cluster[check.service(cluster)].xml_id;
+    let reason = checks::explain_misleading(address);
+    Err(Reason::new(format!("not committed: the check of {service} cannot be made: {reason}"))
+        .into())
+}
+
 impl Client<'_> {
     /// Refuses a new check that is not valid or that a running service does not pass, and the removal of an address that
     /// a check requests.
@@ -70,17 +83,21 @@ impl Client<'_> {
         }
 
         let Some((cluster, mut added)) = checks_of(&wanted) else { return Ok(()) };
-        if let Some((earlier, existing)) = checks_of(commit.base) {
+        let (earlier, existing) = checks_of(commit.base).unzip();
+        let is_known = |new: &Check| {
+            let mut existing = existing.iter().flatten();
+            existing.any(|old| old.subject == new.subject && old.requests == new.requests)
+        };
+        for check in added.iter().filter(|check| !is_known(check)) {
+            refuse_misleading_check(&cluster, check)?;
+        }
+
+        if let Some(earlier) = earlier {
             let old_addresses = addresses(&earlier);
             let new_addresses = addresses(&cluster);
             let removed = &old_addresses - &new_addresses;
             refuse_orphaned_checks(&cluster, &added, &removed)?;
 
-            let is_known = |new: &Check| {
-                existing
-                    .iter()
-                    .any(|old| old.subject == new.subject && old.requests == new.requests)
-            };
             // Nothing answers at an address before it has been committed.
             let needs_new_address = |check: &Check| {
                 requested_address(check).is_some_and(|address| {

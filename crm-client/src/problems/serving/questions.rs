@@ -10,7 +10,7 @@ use crm_core::scheduler::model::{Cluster, NodeIx, RscIx, View as _};
 use crm_lvs::probe::url::usual_scheme;
 
 use crate::service::Observed;
-use crate::service::asking::{PUBLICATION_S, address_of};
+use crate::service::asking::PUBLICATION_S;
 
 pub(super) struct Questions<'a> {
     cluster: &'a Cluster,
@@ -81,7 +81,7 @@ impl<'a> Questions<'a> {
             return None;
         }
 
-        let host = match leaves.iter().find_map(|&leaf| address_of(cluster, leaf))? {
+        let host = match leaves.iter().find_map(|&leaf| checks::address_of(cluster, leaf))? {
             IpAddr::V4(address) => address.to_string(),
             IpAddr::V6(address) => format!("[{address}]"),
         };

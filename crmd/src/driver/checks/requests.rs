@@ -1,8 +1,10 @@
 //! Makes the requests of a check, with the probes of the load balancer.
 
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use crm_core::checks::explain_misleading;
 use crm_core::redact::one_line;
 use crm_lvs::probe::program::Program;
 use crm_lvs::probe::url::Target;
@@ -31,6 +33,7 @@ pub struct Asker {
     command: Option<String>,
     timeout: Duration,
     is_client: bool,
+    misleading: BTreeSet<IpAddr>,
     /// The name is resolved again only after a failure, so that a check does not depend on the name server.
     addresses: Vec<SocketAddr>,
     has_failed: bool,
@@ -43,6 +46,7 @@ impl Asker {
             command: duty.requests.command.clone(),
             timeout: duty.timeout,
             is_client: matches!(duty.role, Role::Client { .. }),
+            misleading: duty.misleading.clone(),
             addresses: Vec::new(),
             has_failed: false,
         }
@@ -72,6 +76,11 @@ impl Asker {
         }
         if self.is_client && !self.addresses.iter().all(|address| is_foreign(address.ip())) {
             return Reply::NotForClients;
+        }
+
+        let mut ips = self.addresses.iter().map(SocketAddr::ip);
+        if let Some(ip) = ips.find(|ip| self.misleading.contains(ip)) {
+            return Reply::Unusable(explain_misleading(ip));
         }
 
         let outcome = target.ask(&self.addresses, self.timeout).await;

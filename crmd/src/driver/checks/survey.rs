@@ -1,6 +1,6 @@
 //! Derives from the CIB what this node has to ask, and reads the carriers of the cluster's addresses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ pub struct Duty {
     pub requests: Requests,
     pub timeout: Duration,
     pub role: Role,
+    /// See [`Check::misleading_addresses`].
+    pub misleading: BTreeSet<IpAddr>,
 }
 
 /// The address of a resource.
@@ -100,10 +102,18 @@ fn duty(cluster: &Cluster, node: NodeIx, check: Check) -> Option<Duty> {
     let subject = check.subject.clone();
     let service = cluster[check.service(cluster)].xml_id.to_string();
     let timeout = check.timeout;
+    let misleading = check.misleading_addresses(cluster);
 
     if check.is_due_on(cluster, node) {
         let role = Role::Host { start: check.start_on(cluster, node) };
-        return Some(Duty { subject, service, requests: check.requests, timeout, role });
+        return Some(Duty {
+            subject,
+            service,
+            requests: check.requests,
+            timeout,
+            role,
+            misleading,
+        });
     }
 
     // A command may work only beside the service.
@@ -111,7 +121,7 @@ fn duty(cluster: &Cluster, node: NodeIx, check: Check) -> Option<Duty> {
     let host =
         check.hosts(cluster).find(|&host| check.answer_on(cluster, host) == Some(Answer::Good))?;
     let role = Role::Client { host: cluster[host].name.to_string() };
-    let duty = Duty { subject, service, requests, timeout, role };
+    let duty = Duty { subject, service, requests, timeout, role, misleading };
     (!cluster[node].maintenance).then_some(duty)
 }
 

@@ -191,6 +191,7 @@ mod tests {
                 requests: Requests::default(),
                 timeout,
                 role,
+                misleading: Default::default(),
             },
             1000,
         )

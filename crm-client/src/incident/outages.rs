@@ -132,18 +132,17 @@ fn assign(log: &Log<'_>, threads: &mut Threads<'_>, repair: &Repair) -> Option<u
 /// therefore belong to the same incident.
 fn continue_outages(log: &Log<'_>, threads: &mut Threads<'_>, pieces: &mut [Piece<'_>]) {
     pieces.sort_by_key(|piece| (piece.gap.service, piece.gap.possible));
-    // By service: the origin of its latest outage, and the end of that.
-    let mut latest: HashMap<usize, (Origin, u64)> = HashMap::new();
+    // By service: the origin of its latest outage, the end of that, and whether it is a wait for the first answer.
+    let mut latest: HashMap<usize, (Origin, u64, bool)> = HashMap::new();
 
     for piece in pieces.iter_mut().filter(|piece| piece.gap.kind == OutageKind::Down) {
         let (from, mut until) = piece.gap.possible;
 
         let sign = &log.facts[piece.gap.sign];
-        let has_never_answered = sign.is_unserved() && piece.gap.noticed == Some(from);
 
-        if let Some(&(Origin::Thread(earlier), end)) = latest.get(&piece.gap.service)
+        if let Some(&(Origin::Thread(earlier), end, is_wait)) = latest.get(&piece.gap.service)
             && from <= end.saturating_add(LAG_MS)
-            && (threads.is_failure(earlier) || has_never_answered)
+            && (threads.is_failure(earlier) || is_wait)
         {
             until = until.max(end);
             match piece.origin {
@@ -158,7 +157,7 @@ fn continue_outages(log: &Log<'_>, threads: &mut Threads<'_>, pieces: &mut [Piec
                 _ => {}
             }
         }
-        latest.insert(piece.gap.service, (piece.origin, until));
+        latest.insert(piece.gap.service, (piece.origin, until, sign.awaits_answer()));
     }
 }
 

@@ -146,6 +146,20 @@ fn a_restart_after_which_the_service_never_answers_is_one_failure() {
 }
 
 #[test]
+fn a_fault_soon_after_a_successful_restart_is_an_incident_of_its_own() {
+    let mut story = Story::new();
+    let commit = story.add(60_000, Code::Commit, "n1", &[]).id;
+    let plan = story.plan(60_010, &[commit]);
+    story.op(60_200, "stop", "app", "n1", plan);
+    story.op(62_000, "start", "app", "n1", plan);
+    story.report_no_answer(74_000, Code::Condition);
+    story.report_no_answer(90_000, Code::ConditionEnded);
+
+    let classes = Vec::from_iter(story.analyze().incidents.iter().map(|incident| incident.class));
+    assert_eq!(classes, [Class::Planned, Class::Failure]);
+}
+
+#[test]
 fn an_address_is_down_while_the_instance_beside_it_does_not_answer() {
     let mut cib = cib();
     let configuration = cib.child_or_insert("configuration");

@@ -153,13 +153,19 @@ impl Checks {
         let mut earlier = std::mem::take(&mut self.entries);
         for duty in survey.duties {
             let subject = duty.subject.clone();
-            let unchanged =
-                earlier.remove(&subject).filter(|entry| entry.watch.continues_as(&duty));
-            let entry = unchanged.unwrap_or_else(|| {
-                self.last_number += 1;
-                let asker = Some(Box::new(Asker::new(&duty)));
-                Entry { number: self.last_number, watch: Watch::new(duty, survey.time_s), asker }
-            });
+            let entry = match earlier.remove(&subject) {
+                Some(entry) if entry.watch.continues_as(&duty) => entry,
+                outdated => {
+                    let asker = Some(Box::new(Asker::new(&duty)));
+                    let watch = match outdated {
+                        Some(entry) => entry.watch.succeeded_by(duty, survey.time_s),
+                        None => Watch::new(duty, survey.time_s),
+                    };
+
+                    self.last_number += 1;
+                    Entry { number: self.last_number, watch, asker }
+                }
+            };
             self.entries.insert(subject, entry);
         }
         self.start_requests();

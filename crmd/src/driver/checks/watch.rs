@@ -40,6 +40,23 @@ impl Watch {
         Watch { duty, grace_s: Some(grace_s), silent_s: 0, since_request_s: None, last_reply: None }
     }
 
+    /// The watch for a changed duty. A service that has answered since its start is no longer starting, so a change of
+    /// its check or its timeouts does not give it its start timeout again.
+    pub fn succeeded_by(&self, duty: Duty, now_s: i64) -> Watch {
+        let started_at = |duty: &Duty| match duty.role {
+            Role::Host { start } => start.map(|start| start.at_s),
+            Role::Client { .. } => None,
+        };
+        let is_same_start = started_at(&self.duty) == started_at(&duty);
+        let is_past_start = matches!(self.grace_s, None | Some(0));
+
+        let mut successor = Watch::new(duty, now_s);
+        if is_same_start && is_past_start {
+            successor.grace_s = Some(0);
+        }
+        successor
+    }
+
     /// Whether a duty is the one that this watches. A new start makes it another.
     pub fn continues_as(&self, duty: &Duty) -> bool {
         self.duty == *duty
@@ -258,6 +275,20 @@ mod tests {
         assert_eq!(text, "shop has not passed its check yet: no connection");
         run(&mut watch, 1, &refused());
         assert_eq!(watch.answer(), Some(Answer::Missing));
+    }
+
+    #[test]
+    fn only_a_new_start_gives_a_service_that_has_answered_its_start_timeout_again() {
+        let mut earlier = watch(STARTED);
+        run(&mut earlier, 1, &Reply::Good);
+
+        for (at_s, expected) in [(1000, "no-answer"), (1001, "answer-awaited")] {
+            let role = Role::Host { start: Some(Start { at_s, answer_due_s: 1090 }) };
+            let mut watch = earlier.succeeded_by(watch(role).duty, 1002);
+
+            run(&mut watch, 11, &refused());
+            assert_eq!(code(&watch).as_deref(), Some(expected));
+        }
     }
 
     #[test]

@@ -129,7 +129,7 @@ fn run(context: &Context, action: &str) -> Outcome {
     let server = match Server::find(context) {
         Ok(server) => server,
         // The program or the configuration may have vanished while the server was running.
-        Err(_) if action == "stop" => return footprint(context).stop(context.timeout() / 2),
+        Err(_) if action == "stop" => return footprint(context).stop(context.grace()),
         Err(_) if action == "monitor" && context.is_probe() => return Ok(Code::NotRunning),
         Err(failure) => return Err(failure),
     };
@@ -231,12 +231,11 @@ impl<'a> Server<'a> {
         std::fs::create_dir_all(directory).map_err(failed)
     }
 
-    /// First as requests in progress would have it, then at once.
+    /// Requests in progress get a moment to finish. The server accepts no new ones meanwhile.
     fn stop(&self) -> Outcome {
-        let graceful = (Signal::SIGWINCH, self.context.timeout() / 2);
-        let at_once = (Signal::SIGTERM, Duration::from_secs(10));
-        daemon::end(&self.pid_file, &self.program, &self.file, &[graceful, at_once])?;
-        footprint(self.context).stop(self.context.timeout() / 4)
+        let ways = [Signal::SIGWINCH, Signal::SIGTERM].map(|signal| (signal, self.context.grace()));
+        daemon::end(&self.pid_file, &self.program, &self.file, &ways)?;
+        footprint(self.context).stop(self.context.grace())
     }
 
     fn reload(&self) -> Outcome {

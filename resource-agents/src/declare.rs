@@ -265,6 +265,12 @@ impl Context {
         Duration::from_millis(milliseconds.unwrap_or(20_000))
     }
 
+    /// How long a process that has nothing to save gets to exit before it is killed. Clients wait meanwhile, so a
+    /// generous timeout does not prolong it.
+    pub fn grace(&self) -> Duration {
+        Duration::from_secs(3).min(self.timeout() / 2)
+    }
+
     /// The whole environment, to be passed on.
     pub fn environment(&self) -> &BTreeMap<String, String> {
         &self.environment

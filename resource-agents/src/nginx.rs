@@ -102,7 +102,7 @@ fn run(context: &Context, action: &str) -> Outcome {
     let server = match Server::find(context) {
         Ok(server) => server,
         // The program or the configuration may have vanished while the server was running.
-        Err(_) if action == "stop" => return footprint(context).stop(context.timeout() / 2),
+        Err(_) if action == "stop" => return footprint(context).stop(context.grace()),
         Err(_) if action == "monitor" => return Ok(Code::NotRunning),
         Err(failure) => return Err(failure),
     };
@@ -174,9 +174,9 @@ impl<'a> Server<'a> {
     }
 
     fn stop(&self) -> Outcome {
-        let half = self.context.timeout() / 2;
-        daemon::end(&self.pid_file, &self.program, &self.file, &[(Signal::SIGTERM, half)])?;
-        footprint(self.context).stop(self.context.timeout() / 4)
+        let grace = self.context.grace();
+        daemon::end(&self.pid_file, &self.program, &self.file, &[(Signal::SIGTERM, grace)])?;
+        footprint(self.context).stop(self.context.grace())
     }
 
     fn reload(&self) -> Outcome {

@@ -25,6 +25,8 @@ pub struct Stat {
     pub group: i32,
     /// The session.
     pub session: i32,
+    /// It has a controlling terminal.
+    pub has_terminal: bool,
     /// Clock ticks between boot and the start of the process; distinguishes a reused PID.
     pub started: u64,
 }
@@ -40,6 +42,7 @@ pub fn stat(pid: i32) -> Option<Stat> {
         runs: fields[0] != "Z" || threads > 1,
         group: fields[2].parse().ok()?,
         session: fields[3].parse().ok()?,
+        has_terminal: fields[4] != "0",
         started: fields.get(19)?.parse().ok()?,
     })
 }

@@ -46,6 +46,13 @@ impl Volume {
         Some(requests)
     }
 
+    /// The errors that a mounted ext2, ext3 or ext4 has met since its last check. Its superblock keeps the count.
+    pub fn recorded_errors(self) -> Option<u32> {
+        let device = fs::read_link(format!("/sys/dev/block/{}:{}", self.major, self.minor)).ok()?;
+        let counter = Path::new("/sys/fs/ext4").join(device.file_name()?).join("errors_count");
+        fs::read_to_string(counter).ok()?.trim().parse().ok()
+    }
+
     /// Whether the executor has found that this node's disk has stalled, and that the peers' disks work.
     pub fn has_stalled_alone(self, context: &Context) -> bool {
         let Some(directory) = context.variable("CRM_RUN_DIR") else { return false };

@@ -74,16 +74,16 @@ fn devices_may_be_named_as_for_mount() {
 }
 
 #[test]
-fn processes_get_half_of_the_time() {
+fn a_generous_timeout_does_not_prolong_the_wait_for_processes() {
     let base =
         [("device", "/x"), ("directory", "/y"), ("fstype", "ext4"), ("CRM_meta_timeout", "60000")];
     let deadlines = |more: &[(&'static str, &'static str)]| {
         stop::Deadlines::new(&context(&[&base[..], more].concat()).unwrap())
     };
     let normal = deadlines(&[]);
-    assert_eq!((normal.grace.as_secs(), normal.limit.as_secs()), (30, 54));
+    assert_eq!((normal.grace.as_secs(), normal.limit.as_secs()), (3, 54));
     assert_eq!(normal.signal(), Signal::SIGTERM);
-    assert_eq!(deadlines(&[("fast_stop", "yes")]).grace.as_secs(), 3);
+    assert_eq!(deadlines(&[("fast_stop", "no")]).grace.as_secs(), 30);
 }
 
 #[test]

@@ -75,9 +75,9 @@ pub const AGENT: Agent = Agent {
         Parameter {
             name: "fast_stop",
             kind: Kind::Boolean,
-            default: Some("no"),
-            short: "Kill processes sooner",
-            long: "Processes that use the file system get 3 s to exit instead of half of the stop's timeout.",
+            default: Some("yes"),
+            short: "Kill processes soon",
+            long: "Processes that still use the file system get 3 s to exit. With \"no\", they get half of the stop's timeout.",
             ..Parameter::OPTIONAL
         },
         Parameter {
@@ -85,7 +85,7 @@ pub const AGENT: Agent = Agent {
             kind: Kind::Time,
             default: Some("1"),
             short: "Time between signals",
-            long: "Processes that block a stop get SIGTERM at this interval, and SIGKILL in the second half of the stop's timeout.",
+            long: "Processes that block a stop get SIGTERM at this interval, and SIGKILL after the time that fast_stop gives them. Those on a terminal, such as a shell, also get SIGHUP.",
             ..Parameter::OPTIONAL
         },
         Parameter {

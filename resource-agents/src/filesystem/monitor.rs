@@ -5,11 +5,14 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use crm_scalar::condition::{Condition, Severity};
 use nix::fcntl::OFlag;
+use nix::mount::MsFlags;
 
 use super::start::adopt;
 use super::target::{Target, io_failure};
 use crate::declare::{Code, Context, Failure, Outcome};
+use crate::volume::Volume;
 
 /// The largest common sector size. Direct I/O needs a buffer whose size and address are multiples of the device's.
 const SECTOR_BYTES: usize = 4096;
@@ -38,6 +41,12 @@ pub fn monitor(context: &Context, target: &Target<'_>) -> Outcome {
     // A failure to write the records, as with a full /run, does not make the file system unhealthy.
     let _ = adopt(context, target);
 
+    let errors = Volume { major: mount.major, minor: mount.minor }.recorded_errors();
+    if let Some(count @ 1..) = errors.filter(|_| !context.is_probe()) {
+        require_writable(target)?;
+        crate::condition::report(&[damage(context, target, count)]);
+    }
+
     match context.variable("OCF_CHECK_LEVEL").unwrap_or("0") {
         "0" => Ok(Code::Ok),
         "10" => check_readable(target),
@@ -47,6 +56,37 @@ pub fn monitor(context: &Context, target: &Target<'_>) -> Outcome {
             Err(Failure::new(Code::NotConfigured, reason))
         }
     }
+}
+
+/// Fails if an error has made the file system read-only, which a new mount ends. The table of mounts need not show it,
+/// so this creates a file without a name.
+fn require_writable(target: &Target<'_>) -> Result<(), Failure> {
+    if target.options.flags.contains(MsFlags::MS_RDONLY) {
+        return Ok(());
+    }
+
+    let unnamed =
+        File::options().write(true).custom_flags(OFlag::O_TMPFILE.bits()).open(&target.directory);
+    if unnamed.is_err_and(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem) {
+        let reason = format!(
+            "an error has made the file system on {} read-only; see 'dmesg'",
+            target.device
+        );
+        return Err(Failure::new(Code::Error, reason));
+    }
+    Ok(())
+}
+
+/// The condition of a file system that has recorded errors. A start does not repair them, because a full check could
+/// delay a failover by hours.
+fn damage(context: &Context, target: &Target<'_>, count: u32) -> Condition {
+    let resource = context.resource();
+
+    let text = format!("the file system on {} has recorded errors: {count}", target.device);
+    let advice = format!(
+        "at a quiet time, run 'crm -w resource stop {resource}', then e2fsck -f on the device, and start the resource again"
+    );
+    Condition::new(Severity::Warning, "fsck-needed", text, advice)
 }
 
 /// Level 10: reads the first sector of the device. Without a device, as for a share, it opens the directory.

@@ -26,8 +26,6 @@ use crate::volume::Volume;
 
 /// The pause between two attempts to unmount.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// How long processes get to exit with `fast_stop`.
-const FAST_STOP_GRACE: Duration = Duration::from_secs(3);
 /// The share of the operation's timeout after which a stop gives up. The rest is left for reporting the reason.
 const LIMIT_SHARE_OF_TIMEOUT: f64 = 0.9;
 /// How many processes a failure names at most.
@@ -150,10 +148,7 @@ pub struct Deadlines {
 impl Deadlines {
     pub fn new(context: &Context) -> Self {
         let timeout = context.timeout();
-        let mut grace = timeout / 2;
-        if context.is_true("fast_stop") {
-            grace = grace.min(FAST_STOP_GRACE);
-        }
+        let grace = if context.is_true("fast_stop") { context.grace() } else { timeout / 2 };
 
         Self {
             started: Instant::now(),

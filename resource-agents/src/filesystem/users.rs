@@ -14,6 +14,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::mounts::Mount;
+use crate::process;
 
 /// How thoroughly processes are examined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,9 +141,14 @@ fn has_mapped_file(process: &Path, mount_point: &Path) -> bool {
 }
 
 /// Sends a signal to each process. Errors are ignored, because a process may have exited already.
+///
+/// An interactive shell ignores SIGTERM, so a process on a terminal is also hung up.
 pub fn signal(users: &[User], signal: Signal) {
     for user in users {
         let _ = kill(Pid::from_raw(user.pid), signal);
+        if process::stat(user.pid).is_some_and(|stat| stat.has_terminal) {
+            let _ = kill(Pid::from_raw(user.pid), Signal::SIGHUP);
+        }
     }
 }
 

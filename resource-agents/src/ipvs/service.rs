@@ -278,8 +278,8 @@ impl<'a> Service<'a> {
 
     /// Terminates the director, and removes what a killed director has left in the kernel.
     fn terminate_and_clean_up(&self) -> Result<(), Failure> {
-        let grace = self.context.timeout() / 2;
-        let limit = grace + grace / 2;
+        let grace = self.context.grace();
+        let limit = self.context.timeout().mul_f64(0.75);
         process::terminate("the director", || self.processes(), grace, limit)?;
         self.launch().forget()?;
         let _ = std::fs::remove_file(self.pid_file());

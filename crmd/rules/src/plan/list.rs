@@ -216,8 +216,13 @@ pub static RULES: &[Rule] = &[
     ),
     rule(
         "promote-before-stopping",
-        "a demoted MySQL server is stopped after its successor has been promoted",
+        "a demoted instance is stopped after its successor has been promoted",
         Order(Shared(switchover::promote_before_stopping)),
+    ),
+    rule(
+        "promote-before-starting",
+        "a failed semi-synchronous server is started again after its successor has been promoted",
+        Order(Shared(switchover::promote_before_starting)),
     ),
     // Omit: actions that wait for a later plan.
     rule(

@@ -83,6 +83,19 @@ fn a_demoted_server_stops_after_the_promotion() {
 }
 
 #[test]
+fn drbd_stops_after_the_promotion_only_if_the_copies_are_equal() {
+    let behind = standby("promote", 0).replace("mysql", "drbd");
+    assert_eq!(order(&behind), "demote < stop < promote");
+    assert_eq!(order(&behind.replace("'100'", "'200'")), "demote < promote < stop");
+}
+
+#[test]
+fn a_director_needs_no_notifications_for_that() {
+    let planned = standby("promote", 0).replace("mysql", "ipvs").replace("'notify'", "'note'");
+    assert_eq!(order(&planned), "demote < promote < stop");
+}
+
+#[test]
 fn a_server_whose_demotion_has_failed_stops_first() {
     assert_eq!(order(&standby("demote", 1)), "stop < promote");
 }
@@ -90,8 +103,22 @@ fn a_server_whose_demotion_has_failed_stops_first() {
 #[test]
 fn other_agents_and_starts_keep_the_order() {
     let planned = standby("promote", 0);
-    assert_eq!(order(&planned.replace("mysql", "drbd")), "demote < stop < promote");
+    assert_eq!(order(&planned.replace("'crm'", "'site'")), "demote < stop < promote");
     assert_eq!(order(&planned.replace("'start'", "'stop'")), "demote < stop < start < promote");
+}
+
+#[test]
+fn a_failed_primary_starts_after_the_promotion_only_if_it_has_nothing_to_add() {
+    let failed = |mode: &str| {
+        let record = format!("<nvpair id='record' name='db-primary' value='n1 {mode} 1'/>");
+        standby("demote", 1)
+            .replace("'on'", "'off'")
+            .replace("'200'", "'1'")
+            .replace("value='false'/>", &format!("value='false'/>{record}"))
+    };
+
+    assert_eq!(order(&failed("semi-sync")), "stop < promote < start");
+    assert_eq!(order(&failed("async")), "stop < start < promote");
 }
 
 /// Whether n2 is promoted after a stop has failed on n1.

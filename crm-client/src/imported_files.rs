@@ -1,7 +1,7 @@
 //! The files that `crm import --apply` has translated on this host. They stay in place and look effective, so a later
 //! change of them must be applied or reported.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -73,6 +73,8 @@ pub struct Imported {
     pub arguments: Vec<String>,
     /// The files that take effect only through an import.
     pub files: Vec<File>,
+    /// What the translation has learned about the host's programs and users. Release 0.5 did not record it.
+    pub host: Option<BTreeSet<String>>,
 }
 
 impl Imported {

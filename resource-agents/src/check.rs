@@ -7,6 +7,7 @@ use std::net::{TcpStream, ToSocketAddrs as _};
 use std::os::unix::fs::FileExt as _;
 use std::time::{Duration, Instant};
 
+use crm_scalar::condition::{Condition, Severity};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -110,6 +111,11 @@ pub const AGENT: Agent = Agent {
             )
         },
         text("user", "Account that runs the command", "USER or USER:GROUP. Default: root."),
+        text(
+            "unusable",
+            "Why the test cannot run",
+            "An import sets it for a script that keepalived would not run. Nothing is tested, routers ignore the check, and the monitor reports this reason as a warning.",
+        ),
         text("name", "Name of the attribute", "Default: the ID of the resource."),
     ],
     actions: &[Action::once("start", 20), Action::once("stop", 20), Action::monitor(20, 10)],
@@ -125,6 +131,8 @@ pub enum Verdict {
     Failed,
     /// Its placeholder has been stopped.
     Stopped,
+    /// It cannot run, and counts neither way.
+    Unusable,
     /// The number in its file.
     Number(i32),
 }
@@ -136,6 +144,7 @@ impl Verdict {
             "passed" => Some(Self::Passed),
             "failed" => Some(Self::Failed),
             "stopped" => Some(Self::Stopped),
+            "unusable" => Some(Self::Unusable),
             number => number.parse().ok().map(Self::Number),
         }
     }
@@ -143,7 +152,7 @@ impl Verdict {
     fn attribute(self) -> i32 {
         match self {
             Self::Passed => 1,
-            Self::Failed | Self::Stopped => 0,
+            Self::Failed | Self::Stopped | Self::Unusable => 0,
             Self::Number(number) => number,
         }
     }
@@ -155,6 +164,7 @@ impl fmt::Display for Verdict {
             Self::Passed => f.write_str("passed"),
             Self::Failed => f.write_str("failed"),
             Self::Stopped => f.write_str("stopped"),
+            Self::Unusable => f.write_str("unusable"),
             Self::Number(number) => number.fmt(f),
         }
     }
@@ -233,6 +243,12 @@ impl<'a> Test<'a> {
 
 fn run(context: &Context, action: &str) -> Outcome {
     let resident = Resident::new(context, AGENT.name);
+    if let Some(reason) = context.text("unusable")
+        && action != "stop"
+    {
+        return run_unusable(context, action, reason, &resident);
+    }
+
     match action {
         "start" => Test::read(context).and_then(|_| resident.start()),
         "monitor" => resident.monitor(),
@@ -250,6 +266,25 @@ fn run(context: &Context, action: &str) -> Outcome {
         "serve" => Checker { context, events: Events::open(context)?, resident }.serve(),
         _ => Test::read(context).map(|_| Code::Ok),
     }
+}
+
+/// The actions of a check that cannot run. It has no process.
+fn run_unusable(context: &Context, action: &str, reason: &str, resident: &Resident<'_>) -> Outcome {
+    let resource = context.resource();
+    match action {
+        "start" => verdict_file(context, resource).write(&Verdict::Unusable.to_string())?,
+        "monitor" if Verdict::of(context, resource) != Some(Verdict::Unusable) => {
+            return resident.monitor();
+        }
+        "monitor" if !context.is_probe() => {
+            let text = format!("this check cannot run, so it causes no failover: {reason}");
+            let advice = "correct that, and run 'systemctl reload keepalived' on that node";
+            let condition = Condition::new(Severity::Warning, "check-unusable", text, advice);
+            crate::condition::report(&[condition]);
+        }
+        _ => {}
+    }
+    Ok(Code::Ok)
 }
 
 fn attribute_name(context: &Context) -> &str {

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_core::agents::{Facts, Published};
 use crm_core::scheduler::model::{Cluster, Resource, Role, RscIx, View};
 
 use crate::report::{Cause, Impact, Verdict};
@@ -134,7 +135,12 @@ pub fn primitives(cluster: &Cluster, top: RscIx) -> Vec<Vec<RscIx>> {
     let mut parts: Vec<Vec<RscIx>> = Vec::new();
     for leaf in cluster.leaves(top) {
         let resource = &cluster[leaf];
-        if resource.is_fence_device || resource.is_remote_connection {
+        // A router and its checks only place the addresses, which are the service.
+        let is_elector = matches!(
+            Facts::of(&resource.agent).publishes,
+            Some(Published::Priority | Published::CheckResult)
+        );
+        if resource.is_fence_device || resource.is_remote_connection || is_elector {
             continue;
         }
         match parts.iter_mut().find(|part| cluster[part[0]].xml_id == resource.xml_id) {

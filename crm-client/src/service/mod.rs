@@ -1,6 +1,7 @@
 //! The state of each service: whether it serves, and whether it would survive the loss of a node.
 //!
-//! A service is a top-level resource, other than a fence device or the connection to a remote node. Its state is a
+//! A service is a top-level resource, other than a fence device, the connection to a remote node, a VRRP router or
+//! its check. Its state is a
 //! function of the CIB and of what the members have [`Observed`], so it is the same on every node. An
 //! [`Assessment`](crate::problems::Assessment) derives it.
 //!

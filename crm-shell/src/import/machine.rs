@@ -1,5 +1,7 @@
 //! What the import needs to know about the machine on which it runs.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -54,6 +56,47 @@ impl Machine for ThisMachine {
 
     fn has_unit(&self, name: &str) -> bool {
         has_systemd() && crm_lrm::systemd::is_native(&format!("{name}.service"))
+    }
+}
+
+/// This machine, with a note of each answer about a program or a user.
+#[derive(Default)]
+pub struct NotingMachine {
+    pub answers: RefCell<BTreeSet<String>>,
+}
+
+impl Machine for NotingMachine {
+    fn read(&self, path: &str) -> Option<String> {
+        ThisMachine.read(path)
+    }
+
+    fn list(&self, directory: &str) -> Option<Vec<String>> {
+        ThisMachine.list(directory)
+    }
+
+    fn absolute(&self, path: &str) -> String {
+        ThisMachine.absolute(path)
+    }
+
+    fn program(&self, name: &str) -> Program {
+        let program = ThisMachine.program(name);
+        let state = match program {
+            Program::Usable => "usable",
+            Program::Writable => "writable",
+            Program::Missing => "missing",
+        };
+        self.answers.borrow_mut().insert(format!("program {name}: {state}"));
+        program
+    }
+
+    fn has_user(&self, name: &str) -> bool {
+        let exists = ThisMachine.has_user(name);
+        self.answers.borrow_mut().insert(format!("user {name}: {exists}"));
+        exists
+    }
+
+    fn has_unit(&self, name: &str) -> bool {
+        ThisMachine.has_unit(name)
     }
 }
 

@@ -45,7 +45,7 @@ HOST=FILE: the host that a keepalived.conf is from. Default: this host, or for s
 --output DIR: also write cluster.conf, configuration.crm and account.txt there.\n\
 --apply: found a cluster on this host, or join the one on the other hosts, and take over from a running keepalived. \
 If the services do not run then, it hands back. Repeat it after a change of the files.\n\
---reload keepalived: alone, repeat this host's last --apply if its files have changed. 'systemctl reload keepalived' runs this.\n\
+--reload keepalived: alone, repeat this host's last --apply if its files have changed, or whether their scripts can run. 'systemctl reload keepalived' runs this.\n\
 --accept failover|data: apply although failover would be lost, or data could be harmed.\n\
 --join HOST --token TOKEN: join through that member. Hosts that already share /etc/crm/authkey need neither.\n\
 --profile fast|default|calm: how quickly a failed node is detected. Default: the old system's tolerance is kept.\n\
@@ -242,19 +242,19 @@ fn refuse(session: &Session, refusal: &Refusal) -> Failure {
 
 /// `import <file>... [<option>...]`
 pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let mut recorded = None;
+    let mut last = None;
     if call.get(0) == Some("--reload") {
         let system = call.get(1).filter(|_| call.get(2).is_none());
-        let imported = repeat::last(system.ok_or("--reload takes one argument: keepalived")?)?;
-        // Another import would overwrite what was edited in the cluster since.
-        if imported.change().is_none() {
-            session.note("no imported file has changed");
-            return Ok(());
-        }
-        recorded = Some(imported.arguments);
+        last = Some(repeat::last(system.ok_or("--reload takes one argument: keepalived")?)?);
     }
 
-    let request = request(session, call, recorded)?;
+    let request = request(session, call, last.as_ref().map(|last| last.arguments.clone()))?;
+    // Another import would overwrite what was edited in the cluster since.
+    if last.is_some_and(|last| repeat::is_unchanged(&last, &request)) {
+        session.note("nothing has changed since the last import");
+        return Ok(());
+    }
+
     let import = request.translate(None).map_err(|refusal| refuse(session, &refusal))?;
     if let Some(directory) = &request.output {
         write_files(Path::new(directory), &import)?;
@@ -267,7 +267,7 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
             session.warn(format!("{}: {}", mistake.at, mistake.text));
         }
         apply::apply(session, &request, &import)?;
-        session.note("the changed files are in effect");
+        session.note("the changes are in effect");
         return Ok(());
     }
     let (changes, assessment) = if request.options.applies {

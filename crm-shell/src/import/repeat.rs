@@ -1,5 +1,6 @@
-//! Repeats an import after its files have changed, as `systemctl reload keepalived` does.
+//! Repeats an import after its files or their scripts have changed, as `systemctl reload keepalived` does.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crm_client::imported_files::{File, Imported};
@@ -8,7 +9,7 @@ use crm_import::{Import, Machine as _, System};
 use crm_language::message::Message;
 
 use super::Request;
-use super::machine::ThisMachine;
+use super::machine::{NotingMachine, ThisMachine};
 use crate::session::{Failure, Outcome};
 
 /// The record of an import that is about to be applied.
@@ -39,7 +40,20 @@ pub fn describe(request: &Request, import: &Import) -> Result<Imported, Failure>
     if !nodes.is_empty() {
         arguments.extend(["--nodes".into(), nodes]);
     }
-    Ok(Imported { arguments, files })
+    Ok(Imported { arguments, files, host: Some(host_facts(request)) })
+}
+
+/// What the translation of a request takes from this host, and not from the files.
+fn host_facts(request: &Request) -> BTreeSet<String> {
+    let machine = NotingMachine::default();
+    // The import itself reports a refusal.
+    let _ = crm_import::translate(&request.inputs, &request.options, &machine);
+    machine.answers.into_inner()
+}
+
+/// Whether the files, and the programs and users that they name, are as they were at the last import.
+pub fn is_unchanged(last: &Imported, request: &Request) -> bool {
+    last.change().is_none() && last.host.as_ref().is_none_or(|host| *host == host_facts(request))
 }
 
 fn is_read_by_agent(import: &Import, path: &str) -> bool {

@@ -191,11 +191,11 @@ pub const AGENT: Agent = Agent {
         ),
         typed(
             Kind::Time,
-            "5s",
+            "250ms",
             text(
                 "notify_timeout",
                 "Wait for each command",
-                "Commands run one after the other. One that takes longer keeps running while the next begins.",
+                "Commands begin in the order of the changes. The next one, and a stop of this resource, waits this long for one that is still running. A longer time delays the move of the addresses.",
             ),
         ),
         text("name", "Name that notify gets", "Default: the ID of the resource."),

@@ -1,10 +1,12 @@
-//! Calls the notification scripts one after the other, without holding up the election.
+//! Calls the notification scripts in their order, without holding up the election.
+//!
+//! keepalived waits for no script, so existing ones sleep, send mail and call APIs. Each therefore gets only a head start.
 
+use std::fmt::Display;
 use std::io::Write as _;
-use std::process::Child;
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::thread::{JoinHandle, sleep};
-use std::time::{Duration, Instant};
+use std::thread::JoinHandle;
+use std::time::Duration;
 
 use super::track::Track;
 use crate::check::Verdict;
@@ -38,10 +40,8 @@ impl Notifier {
         let (queue, calls) = sync_channel::<(Program, Vec<String>)>(QUEUE);
         let limit = context.time("notify_timeout");
         let worker = std::thread::spawn(move || {
-            let mut slow: Vec<Child> = Vec::new();
             for (program, arguments) in calls {
-                slow.retain_mut(|child| matches!(child.try_wait(), Ok(None)));
-                slow.extend(call(&program, &arguments, limit));
+                call(program, arguments, limit);
             }
         });
         let kind = if context.is_true("sync_group") { "GROUP" } else { "INSTANCE" };
@@ -85,28 +85,29 @@ impl Notifier {
         }
     }
 
-    /// Waits for the queued scripts.
+    /// Waits until the queued scripts have had their head starts.
     pub fn finish(self) {
         drop(self.queue);
         let _ = self.worker.join();
     }
 }
 
-/// Runs a script. One that outlasts `limit` is returned, still running.
-fn call(program: &Program, arguments: &[String], limit: Duration) -> Option<Child> {
-    let report = |text: String| _ = writeln!(std::io::stderr(), "{}: {text}", program.name());
-    let mut child = program.spawn(arguments, None).map_err(|e| report(e.to_string())).ok()?;
-    let begin = Instant::now();
-    while begin.elapsed() < limit {
-        match child.try_wait().ok()? {
-            Some(status) if status.success() => return None,
-            Some(status) => {
-                report(status.to_string());
-                return None;
-            }
-            None => sleep(Duration::from_millis(10)),
+/// Runs a script, and waits at most `limit` for its end. A failure is logged whenever it happens.
+fn call(program: Program, arguments: Vec<String>, limit: Duration) {
+    let report = |program: &Program, text: &dyn Display| {
+        let _ = writeln!(std::io::stderr(), "{}: {text}", program.name());
+    };
+    let mut child = match program.spawn(&arguments, None) {
+        Ok(child) => child,
+        Err(error) => return report(&program, &error),
+    };
+
+    let (ended, end) = sync_channel(1);
+    let _ = std::thread::Builder::new().spawn(move || {
+        if let Some(status) = child.wait().ok().filter(|status| !status.success()) {
+            report(&program, &status);
         }
-    }
-    report(format!("still running after {limit:?}; continuing with the next notification"));
-    Some(child)
+        let _ = ended.send(());
+    });
+    let _ = end.recv_timeout(limit);
 }

@@ -48,6 +48,7 @@ impl Track {
         let sign = if self.is_reversed { -1 } else { 1 };
         let passes = matches!(verdict, Verdict::Passed | Verdict::Number(0));
         match verdict {
+            Verdict::Unusable => Some(0),
             _ if self.weight == 0 => (passes != self.is_reversed).then_some(0),
             Verdict::Number(n) => {
                 Some(i64::from(n) * self.weight * sign).filter(|sum| *sum > FAULT)
@@ -109,6 +110,7 @@ pub fn add_up(base: u8, tracks: &[Track]) -> Health {
 /// script without a weight. The placeholder has no weight either, but is not one of its scripts.
 pub fn first_priority(base: u8, tracks: &[Track], is_placeholder: impl Fn(&str) -> bool) -> u8 {
     let mut tracks = tracks.to_vec();
+    tracks.retain(|track| track.verdict != Some(Verdict::Unusable));
     if tracks
         .iter()
         .all(|track| track.is_interface || track.weight != 0 || is_placeholder(&track.name))
@@ -151,6 +153,14 @@ mod tests {
         assert_eq!(health(100, &[("a=200", Passed)]).priority, 254);
         assert_eq!(health(255, &[("a=-20", Failed)]).priority, 255);
         assert_eq!(health(100, &[("a=10,reverse", Passed), ("f=-2", Number(3))]).priority, 84);
+    }
+
+    #[test]
+    fn a_check_that_cannot_run_counts_neither_way() {
+        for word in ["a", "a=0,reverse", "a=5", "a=-30"] {
+            let health = health(100, &[(word, Verdict::Unusable)]);
+            assert_eq!((health.priority, health.is_faulty), (100, false), "{word}");
+        }
     }
 
     #[test]

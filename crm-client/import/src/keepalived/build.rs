@@ -87,7 +87,7 @@ impl<'a> Builder<'a> {
             for at in &check.lines {
                 match id {
                     Some(id) => self.account.translated(at, id),
-                    None => self.account.record(at, Fate::Ignored, check.why_unused()),
+                    None => self.account.record(at, Fate::Ignored, "no instance tracks it"),
                 }
             }
         }

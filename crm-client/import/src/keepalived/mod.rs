@@ -131,7 +131,7 @@ pub fn translate(
         weighted.retain(|it| it.host != *name || !stops(it));
         interval = host.longest_interval.max(interval);
         if part.statements.is_empty() {
-            return Err(start.refuse("the file has no instance, virtual server or static address, so keepalived has nothing to run"));
+            return Err(start.refuse("the file has no instance, virtual server or static address, so keepalived has nothing to run; if it seems to have one, look for a missing closing brace above that"));
         }
         read::account_for_directives(&mut import.account.files, input, first_included, name);
         let path = options.applies.then(|| machine.absolute(&input.name));

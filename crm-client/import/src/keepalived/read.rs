@@ -28,8 +28,6 @@ pub struct Check {
     /// For the agent `check`.
     pub params: Pairs,
     weight: (i32, bool),
-    /// Why keepalived does not track it.
-    defect: Option<String>,
     /// What it does with keepalived.
     pub uses: Uses,
     pub lines: Vec<At>,
@@ -701,12 +699,5 @@ impl Reader<'_> {
             return self.ignore(block, "the sync group has no instance, so keepalived removes it");
         }
         self.host.groups.push(group);
-    }
-}
-
-impl Check {
-    /// Why it has no effect, given that nothing tracks it.
-    pub fn why_unused(&self) -> String {
-        self.defect.clone().unwrap_or_else(|| "no instance tracks it".into())
     }
 }

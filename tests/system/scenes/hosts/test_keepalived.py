@@ -1,5 +1,6 @@
 """The steps of docs/guide/from-keepalived.md on a running pair of Debian's keepalived, and the way back."""
 
+import json
 import shlex
 from concurrent.futures import ThreadPoolExecutor
 
@@ -164,6 +165,40 @@ class Pair(LabTest):
         self.served_by(master)
         master.run("systemctl stop keepalived")
         self.served_by(backup)
+
+
+class Scripts(LabTest):
+    """A check that keepalived has refused to run, and a notify script that never ends."""
+
+    @classmethod
+    def prepare(cls) -> None:
+        for host, priority in zip(cls.hosts, (150, 100), strict=True):
+            host.write("/usr/local/bin/healthy", "#!/bin/sh\ntest ! -e /run/broken\n", "755")
+            host.run("chown nobody /usr/local/bin/healthy")
+            start_keepalived(host, "global_defs {\nenable_script_security\nscript_user root\n}\n" + conf(priority, "/usr/local/bin/healthy", -60))
+            host.write("/etc/keepalived/notify.sh", f"{NOTIFY}exec sleep infinity\n", "755")
+
+    def test_a_reload_enables_a_repaired_check_and_no_script_is_awaited(self) -> None:
+        master, backup = self.hosts
+        wait_until("keepalived is master", lambda: holds(master))
+        invitation = backup.run(f"{IMPORT} 2>&1")
+        self.assertIn("chk_nginx causes no failover", invitation)
+        master.run(next(line for line in invitation.splitlines() if "--token" in line))
+
+        master.wait_for("! crm cluster health && crm status | grep 'can be changed by a user other than root'")
+        services = json.loads(master.run("crm --json status"))["services"]
+        self.assertEqual([service["name"] for service in services], ["VI_1"])
+
+        for host in self.hosts:
+            host.run("chown root /usr/local/bin/healthy; systemctl reload keepalived")
+        master.wait_for("! crm --json cluster health | grep check-unusable")
+        self.assertTrue(holds(master))
+
+        master.run("touch /run/broken")
+        backup.wait_for("tail -n 1 /var/log/calls | grep MASTER")
+        backup.run("crm -w node standby")
+        self.assertTrue(holds(master))
+        backup.wait_for("tail -n 1 /var/log/calls | grep STOP")
 
 
 class Tools(LabTest):

@@ -5,12 +5,15 @@ use crm_lvs::keepalived::{Node, shell_words};
 use super::scripts::{self, Uses};
 use super::{Check, Reader, Subject, Track, named};
 use crate::Program;
-use crate::account::At;
+use crate::account::{At, Concern};
 use crate::config::Pairs;
 use crate::keepalived::DEFAULT_USER;
 
 /// The quotation marks that word processors and web pages put in place of `"` and `'`.
 const TYPOGRAPHIC_QUOTES: [char; 5] = ['“', '”', '„', '‘', '’'];
+
+/// The parameter of the agent `check` with the reason why keepalived would not run the script.
+const UNUSABLE: &str = "unusable";
 
 impl Reader<'_> {
     fn default_user(&self) -> Option<String> {
@@ -74,7 +77,6 @@ impl Reader<'_> {
             name,
             params: Pairs::default(),
             weight,
-            defect: None,
             uses: Uses::default(),
             lines: vec![self.at(block)],
         };
@@ -162,11 +164,13 @@ impl Reader<'_> {
         } else if let Some(path) = redirection {
             params.set("command", format!("test -r {path}"));
         } else if let Some(command) = &command {
-            check.defect = self.defect(&command_at, command, user.as_deref());
-            check.uses = self.examine(&command_at, command);
+            match self.defect(&command_at, command, user.as_deref()) {
+                Some(defect) => params.set(UNUSABLE, defect),
+                None => check.uses = self.examine(&command_at, command),
+            }
             params.set_some("user", user.filter(|user| user != "root"));
         } else if params.get("file").or(params.get("process")).is_none() {
-            check.defect = Some("it names nothing to check".into());
+            params.set(UNUSABLE, "it names nothing to check");
         } else {
             self.account.changed(&command_at, "polled every second instead of watched");
             if let Some(process) = params.get("process") {
@@ -196,17 +200,19 @@ impl Reader<'_> {
                     "{name} is defined only later, at {place}, so keepalived does not track it here"
                 );
                 self.ignore(node, why);
-            } else if let Some(defect) = check.and_then(|at| self.host.checks[at].defect.clone()) {
-                self.ignore(
-                    node,
-                    format!("{name} is not tracked and counts as always good: {defect}"),
-                );
             } else if check.is_none() && block.keyword() != "track_interface" {
                 self.ignore(node, format!("{name} is not defined, so it is not tracked"));
             } else if subject.tracks.iter().any(|track| track.check == check && track.name == name)
             {
                 self.ignore(node, format!("{name} is already tracked"));
             } else {
+                if let Some(defect) = check.and_then(|at| self.host.checks[at].params.get(UNUSABLE))
+                {
+                    let text = format!(
+                        "{name} causes no failover, as with keepalived, and the status warns of that: {defect}"
+                    );
+                    self.account.matters(&self.at(node), Concern::Behaviour, text);
+                }
                 if node.word(1) == "weight" {
                     weight = node
                         .word(2)

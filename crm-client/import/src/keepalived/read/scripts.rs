@@ -269,7 +269,6 @@ impl Reader<'_> {
             // A restart is seen as a stop of one second.
             params: Pairs::of(&[("placeholder", DAEMON), ("interval", "250ms"), ("rise", "4")]),
             weight: (0, false),
-            defect: None,
             uses: Uses::default(),
             lines: Vec::new(),
         });

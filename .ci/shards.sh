@@ -278,6 +278,7 @@ shard_mariadb() {
 shard_newer_mariadb() {
     prepare tests suites databases
     step "MariaDB 11.8" on_newer_mariadb
+    step "upgrade from 10.11 to 11.8" tests/tools/database-upgrade "$crm" "$mariadb"
 }
 
 shard_mysql() {

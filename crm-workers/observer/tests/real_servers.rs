@@ -272,7 +272,7 @@ fn haproxy() {
 }
 
 /// What both databases have in common.
-fn database(server: &Path) -> Site {
+fn database(server: &Path, plugin_options: &[&str]) -> Site {
     let site = Site::new(primitive(
         "mysql",
         &[("binary", server.to_str().unwrap()), ("config", "DIR/my.cnf")],
@@ -283,20 +283,29 @@ fn database(server: &Path) -> Site {
     site.write("my.cnf", "[mysqld]\ninnodb_bufer_pool_size=1G");
     site.fails("innodb_bufer_pool_size");
 
+    site.write("my.cnf", "[mysqld]\nmax_connect_erors=100");
+    site.fails("max_connect_erors");
+
     // The plug-in may be registered in the data directory.
-    site.write("my.cnf", "[mysqld]\nserver_audit_logging=1");
-    assert_eq!(site.test(), None);
+    for option in plugin_options {
+        site.write("my.cnf", &format!("[mysqld]\n{option}"));
+        assert_eq!(site.test(), None, "{option}");
+    }
     site
 }
 
 fn mariadb() {
-    let site = database(Path::new(MARIADB));
+    let site = database(Path::new(MARIADB), &["server_audit_logging=1"]);
+    site.write("my.cnf", "[mysqld]\nconnect_timeout=10s");
+    site.fails("connect_timeout");
+
     site.write("my.cnf", "[mysqld]\nsql_mode=NO_SUCH_MODE");
     site.fails("sql_mode");
 }
 
 fn mysql(prefix: &Path) {
-    let site = database(&prefix.join("bin/mysqld"));
+    let of_plugins = ["connection_control_min_connection_delay=2000", "validate_password.length=9"];
+    let site = database(&prefix.join("bin/mysqld"), &of_plugins);
     for (name, value) in [("query_cache_size", "16M"), ("sql_mode", "NO_AUTO_CREATE_USER")] {
         site.write("my.cnf", &format!("[mysqld]\n{name}={value}"));
         site.fails(name);

@@ -9,12 +9,12 @@
 //! has two positions: what it has logged (`gtid_binlog_pos`), and what it has applied as a replica (`gtid_slave_pos`),
 //! after which replication continues. `gtid_current_pos` combines them.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use super::client::{Client, Error, Row, quoted};
 use super::disclosure::ThreadError;
 use super::options::Options;
+use super::settings::{self, Settings};
 use super::{full_disk, read_only, scheduler};
 use crate::declare::{Code, Context, Failure};
 use crm_scalar::gtid::Position;
@@ -26,12 +26,26 @@ const ATTEMPTS: u32 = 10;
 /// The channel, or in MariaDB's terms the connection, that the agent manages.
 const DEFAULT_CHANNEL: &str = "";
 
-/// The local server, as the replication account sees it.
+/// The variables that the agent needs besides those in the table of settings.
+const VARIABLES: [&str; 10] = [
+    "version",
+    "read_only",
+    "super_read_only",
+    "event_scheduler",
+    "server_id",
+    "server_uuid",
+    "gtid_domain_id",
+    "log_bin_index",
+    "rpl_semi_sync_slave_enabled",
+    "rpl_semi_sync_replica_enabled",
+];
+
+/// The local server, as one of the agent's accounts sees it.
 pub struct Database<'a> {
-    /// The replication account.
+    /// The account.
     pub client: Client<'a>,
     /// The global variables at the time of [`Self::open`].
-    variables: Row,
+    pub variables: Settings,
 }
 
 /// What `SHOW REPLICA STATUS` reports.
@@ -111,29 +125,16 @@ fn first_column<'r>(row: &'r Row, names: &[&str]) -> &'r str {
     names.iter().find_map(|name| row.get(*name)).map_or("", String::as_str)
 }
 
-/// Whether a value of `bind_address`, which may be a list, has only loopback addresses. An empty one means all addresses.
-fn is_only_loopback(addresses: &str) -> bool {
-    addresses.split(',').map(str::trim).all(|address| {
-        address == "localhost" || address.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-    })
-}
-
 impl<'a> Database<'a> {
     /// Reads the global variables that show the dialect and the role of the server.
     pub fn open(client: Client<'a>) -> Result<Self, Error> {
-        let variables = client.pairs(
-            "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
-             ('read_only', 'super_read_only', 'event_scheduler', 'server_id', 'server_uuid', \
-             'gtid_domain_id', 'gtid_mode', 'log_bin', 'log_bin_index', 'bind_address', 'skip_networking', \
-             'sync_binlog', 'innodb_flush_log_at_trx_commit', 'slave_skip_errors', 'replica_skip_errors', \
-             'slave_exec_mode', 'replica_exec_mode', 'rpl_semi_sync_slave_enabled', 'rpl_semi_sync_replica_enabled')",
-        )?;
+        let variables = Settings(client.pairs(&Settings::query(&VARIABLES))?);
         Ok(Self { client, variables })
     }
 
     /// Whether the server has MariaDB's GTIDs, and so its dialect.
     pub fn is_mariadb(&self) -> bool {
-        self.variables.contains_key("gtid_domain_id")
+        self.variables.get("gtid_domain_id").is_some()
     }
 
     /// Whether `read_only` was set at the time of [`Self::open`].
@@ -143,13 +144,13 @@ impl<'a> Database<'a> {
 
     /// `ON`, `OFF` or `DISABLED`: the state of the event scheduler at the time of [`Self::open`].
     pub fn scheduler(&self) -> &str {
-        self.variables.get(scheduler::VARIABLE).map_or("DISABLED", String::as_str)
+        self.variables.get(scheduler::VARIABLE).unwrap_or("DISABLED")
     }
 
     /// Whether semi-synchronous acknowledgements were switched off at the time of [`Self::open`], or had no plug-in.
     pub fn withheld_acknowledgements(&self) -> bool {
         let names = ["rpl_semi_sync_slave_enabled", "rpl_semi_sync_replica_enabled"];
-        !names.iter().any(|name| self.variables.get(*name).is_some_and(|value| value == "ON"))
+        !names.iter().any(|name| self.variables.get(name) == Some("ON"))
     }
 
     /// Whether the server refuses to let the account set `read_only`, as a promotion must. The value does not change.
@@ -160,48 +161,24 @@ impl<'a> Database<'a> {
 
     /// Whether the server has no binary log. Its position then stands still, however much is written.
     pub fn lacks_binary_log(&self) -> bool {
-        self.variables.get("log_bin").is_some_and(|value| value == "OFF")
+        self.variables.get("log_bin") == Some("OFF")
     }
 
     /// Makes every commit durable, as the agent's start does, except where `overrides` have another choice. A server that
     /// was started outside the cluster has only the options of its files.
     pub fn flush_every_commit(&self, overrides: &Options) -> Result<(), Error> {
-        for name in ["sync_binlog", "innodb_flush_log_at_trx_commit"] {
-            let is_other = self.variables.get(name).is_some_and(|value| value != "1");
-            if is_other && overrides.value(&name.replace('_', "-")).is_none() {
-                self.client.rows(&format!("SET GLOBAL {name}=1"))?;
+        for setting in settings::flushing() {
+            let is_other = self.variables.get(setting.name) != Some(setting.safe);
+            if is_other && overrides.value(&setting.option_name()).is_none() {
+                self.client.rows(&format!("SET GLOBAL {}={}", setting.name, setting.safe))?;
             }
         }
         Ok(())
     }
 
-    /// The option with which the applier drops the changes that fail.
-    pub fn skipping_option(&self) -> Option<String> {
-        let value = |name: &&str| self.variables.get(*name).map_or("", String::as_str);
-
-        // The list of errors can have thousands of numbers.
-        let mut lists = ["replica_skip_errors", "slave_skip_errors"].into_iter();
-        if let Some(name) = lists.find(|name| !matches!(value(name), "" | "OFF")) {
-            return Some(name.into());
-        }
-
-        let mut modes = ["replica_exec_mode", "slave_exec_mode"].into_iter();
-        modes.find(|name| value(name) == "IDEMPOTENT").map(|name| format!("{name}=IDEMPOTENT"))
-    }
-
-    /// The option that keeps other hosts from connecting, if there is one.
-    pub fn isolating_option(&self) -> Option<String> {
-        if self.variables.get("skip_networking").is_some_and(|value| value == "ON") {
-            return Some("skip_networking".into());
-        }
-
-        let addresses = self.variables.get("bind_address")?;
-        is_only_loopback(addresses).then(|| format!("bind_address={addresses}"))
-    }
-
     /// The path of the binary log's index, if there is such a log.
     pub fn log_index(&self) -> Option<&str> {
-        self.variables.get("log_bin_index").map(String::as_str).filter(|path| !path.is_empty())
+        self.variables.get("log_bin_index").filter(|path| !path.is_empty())
     }
 
     /// What identifies this server in the GTIDs of its own transactions.
@@ -212,7 +189,7 @@ impl<'a> Database<'a> {
 
     /// Sets `read_only`, and disconnects the clients if they block that for `grace`.
     pub fn refuse_writes(&self, grace: Duration) -> Result<(), Failure> {
-        let has_super_read_only = self.variables.contains_key("super_read_only");
+        let has_super_read_only = self.variables.get("super_read_only").is_some();
         Ok(read_only::enforce(&self.client, has_super_read_only, grace)?)
     }
 
@@ -435,13 +412,6 @@ impl<'a> Database<'a> {
 
     /// Replicates from a host, with the parameters of the resource.
     pub fn replicate_from(&self, context: &Context, host: &str) -> Result<(), Failure> {
-        // Only MySQL has this variable. MariaDB always uses GTIDs.
-        if self.variables.get("gtid_mode").is_some_and(|mode| mode != "ON") {
-            let reason = "replication needs gtid_mode=ON and enforce_gtid_consistency=ON in the \
-                          server's configuration";
-            return Err(Failure::new(Code::Error, reason));
-        }
-
         let Err(failure) = self.connect(context, host) else { return Ok(()) };
 
         // A crash can damage the relay log and the files that describe it, which only a reset discards. The reset is

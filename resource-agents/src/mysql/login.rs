@@ -11,6 +11,10 @@ use super::client::{Client, Error, Substitute};
 use super::server::Server;
 use crate::declare::{Context, Failure};
 
+/// What the monitor of a single server misses without a login.
+const UNCHECKED: &str =
+    "it does not check locks, read_only, upgrades, or settings that are changed at run time";
+
 /// A client for `replication_user`, with root as its substitute. That keeps a failover possible during a change of the
 /// password, and lets a server start that was offline then.
 pub fn client<'a>(context: &Context, server: &'a Server<'_>) -> Result<Client<'a>, Failure> {
@@ -41,12 +45,22 @@ pub fn refused(account: &str, effect: &str, error: &Error) -> Condition {
     )
 }
 
+/// The condition for a single server on which the agent has no account.
+pub fn missing() -> Condition {
+    Condition::new(
+        Severity::Notice,
+        "login-missing",
+        format!("the agent cannot log in, so {UNCHECKED}"),
+        "create a local account with the privilege PROCESS, and set test_user and the secret test_passwd",
+    )
+}
+
 /// The condition for a single server that has refused `test_passwd`.
 pub fn test_user_refused() -> Condition {
     Condition::new(
         Severity::Warning,
         "login-refused",
-        "the server refuses test_user, so locks and a full disk are not noticed",
+        format!("the server refuses test_user, so {UNCHECKED}"),
         "correct the parameter test_passwd, or the account, which is tried again within ten minutes",
     )
 }

@@ -62,29 +62,28 @@ mod scheduler;
 mod semi_sync;
 mod server;
 mod sessions;
-mod settings;
+pub mod settings;
 mod space;
 mod stall;
 mod supervision;
 mod timeouts;
 mod truncation;
 mod unlogged;
+mod upgrade;
 
 use guard::Guard;
+pub use record::PROPERTY_SET;
 use replication::{Replication, Urgency};
 use reseed::Reseed;
 use server::Server;
 
 /// The options of a replicated server. It neither accepts writes nor replicates until the cluster has decided its
-/// role. After a power loss its binary log must hold everything that replicas received from it: a server skips its
-/// own transactions when it replicates, so it would never get them back.
+/// role.
 const REPLICATED: &[&str] = &[
     "--loose-skip-slave-start",
     "--loose-skip-replica-start",
     "--read-only=1",
     "--loose-super-read-only=1",
-    "--sync-binlog=1",
-    "--innodb-flush-log-at-trx-commit=1",
 ];
 
 /// An optional text parameter without a default.
@@ -174,12 +173,15 @@ pub const AGENT: Agent = Agent {
             "Table for check level 10",
             "The monitor counts its rows.",
         ),
-        with_default(
-            "test_user",
-            "root",
-            "Database user for monitors",
-            "For check level 10 it must be allowed to read test_table.",
-        ),
+        Parameter {
+            reloadable: true,
+            ..with_default(
+                "test_user",
+                "root",
+                "Database user for monitors",
+                "It needs the privilege PROCESS to see locks. For check level 10 it must be allowed to read test_table.",
+            )
+        },
         password("test_passwd", "Password of test_user"),
         switch(
             "enable_creation",

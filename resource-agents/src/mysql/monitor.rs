@@ -27,14 +27,15 @@ use super::defect::Defect;
 use super::eligibility::{Remedy, Verdict};
 use super::guard::Guard;
 use super::load::{self, Duty};
+use super::options::Options;
 use super::ping::{Answer, ping};
 use super::replication::Replication;
 use super::reseed::Reseed;
 use super::server::Server;
-use super::settings::Settings;
-use super::unlogged;
+use super::settings::Harm;
 use super::{
-    content, errant, login, percent, resync, set_readable, space, warn_on_failure, warning,
+    content, errant, login, percent, resync, set_readable, space, unlogged, upgrade,
+    warn_on_failure, warning,
 };
 use crate::attribute;
 use crate::declare::{Code, Context, Failure, Outcome};
@@ -135,6 +136,10 @@ impl Monitor<'_> {
             self.inform(low_space);
         }
 
+        if let Some(condition) = upgrade::replaced_program(pid) {
+            self.inform(condition);
+        }
+
         // Have the executor repeat the monitor as soon as the process exits.
         crate::watch::process(pid);
         Ok(code)
@@ -229,13 +234,16 @@ impl Monitor<'_> {
                     // The monitor runs often, and each session is a new process.
                     let client = client.reusing_sessions();
                     self.check_load(&client, Duty::Single);
-                    if self.check_settings(&client) {
+                    if self.context.is_probe() {
+                        return Ok(Code::Ok);
+                    }
+                    if let Ok(database) = Database::open(client) {
+                        self.check_settings(&database);
                         return Ok(Code::Ok);
                     }
                 }
             }
-            // The server answers, but its load cannot be checked without a login.
-            Answer::Greeted => {}
+            Answer::Greeted => self.inform(login::missing()),
             Answer::Refused => self.inform(login::test_user_refused()),
         }
 
@@ -245,17 +253,22 @@ impl Monitor<'_> {
         Ok(Code::Ok)
     }
 
-    /// Reports the settings of a single server that may have changed since its start. Returns whether they are known.
-    fn check_settings(&mut self, client: &Client<'_>) -> bool {
-        if self.context.is_probe() {
-            return false;
+    /// Reports the settings of a single server, which may have changed since its start.
+    fn check_settings(&mut self, database: &Database<'_>) {
+        if let Some(found) = database.variables.unsafe_value(Harm::LostCommits) {
+            self.inform(found.condition());
         }
-        let Ok(settings) = Settings::read(client) else { return false };
-
-        for condition in settings.conditions(self.server) {
+        if let Some(condition) = upgrade::outdated_tables(database, self.server.data()) {
             self.inform(condition);
         }
-        true
+
+        let is_intended =
+            |options: Options| options.is_on("read-only") || options.is_on("super-read-only");
+        if database.was_read_only() && !self.server.options().is_ok_and(is_intended) {
+            let text = "this server refuses writes, because read_only was set while it ran";
+            let advice = "if that is no longer intended, run 'SET GLOBAL read_only=0'";
+            self.inform(Condition::new(Severity::Notice, "read-only", text, advice));
+        }
     }
 
     /// Reports a server that refuses or blocks clients. It has answered already, so this cannot fail the monitor.
@@ -340,6 +353,10 @@ impl Monitor<'_> {
         }
 
         if let Some(condition) = unfit_as_primary(&database) {
+            self.inform(condition);
+        }
+
+        if let Some(condition) = upgrade::outdated_tables(&database, self.server.data()) {
             self.inform(condition);
         }
 
@@ -461,12 +478,8 @@ impl Monitor<'_> {
             let text = "this replica has a replication filter, so a failover loses the changes that it leaves out";
             let advice = "see the fields Replicate_* of 'SHOW REPLICA STATUS'; if that is not intended, remove the filter and reseed the replica";
             self.inform(Condition::new(Severity::Notice, REPLICATION_FILTERED, text, advice));
-        } else if let Some(option) = replication.skipping_option() {
-            let text = format!(
-                "this replica has {option}, so a failover loses the changes that it has skipped"
-            );
-            let advice = "if that is not intended, remove the option and reseed the replica";
-            self.inform(Condition::new(Severity::Notice, REPLICATION_FILTERED, text, advice));
+        } else if let Some(found) = replication.settings().unsafe_value(Harm::SkippedChanges) {
+            self.inform(found.condition());
         }
     }
 
@@ -507,14 +520,10 @@ impl Monitor<'_> {
 /// The condition of a server whose options cut it off from replicas or clients, or that the agent could not promote.
 /// It works as a replica.
 fn unfit_as_primary(database: &Database<'_>) -> Option<Condition> {
-    const RESTART: &str = "then restart that server with a standby and 'crm node online'";
-
-    if let Some(option) = database.isolating_option() {
+    if let Some(found) = database.variables.unsafe_value(Harm::Isolation) {
         let severity =
             if database.was_read_only() { Severity::Warning } else { Severity::Critical };
-        let text = format!("no other host can connect to this server, because of {option}");
-        let advice = format!("correct that if it is in an option file, and {RESTART}");
-        return Some(Condition::new(severity, UNFIT_AS_PRIMARY, text, advice));
+        return Some(Condition { severity, ..found.condition() });
     }
 
     if database.was_read_only() && database.refuses_role_change() {
@@ -525,10 +534,7 @@ fn unfit_as_primary(database: &Database<'_>) -> Option<Condition> {
         return Some(warning(UNFIT_AS_PRIMARY, text.into(), advice));
     }
 
-    database.lacks_binary_log().then(|| {
-        let text = "this server has no binary log, so no replica can follow it";
-        warning(UNFIT_AS_PRIMARY, text.into(), format!("set log_bin, and {RESTART}"))
-    })
+    database.variables.unsafe_value(Harm::NoReplicas).map(|found| found.condition())
 }
 
 /// The condition of a replica that has no problem, but is catching up.

@@ -3,6 +3,11 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use super::settings;
+
+/// Keeps a server that only prints its help from opening the files of a database.
+const NO_DATA: &str = "--datadir=/proc/none";
+
 /// The words of a command line. Later ones override earlier ones.
 pub struct Options(pub String);
 
@@ -18,16 +23,40 @@ impl Options {
     /// # Errors
     /// Why the server has not printed its options.
     pub fn read(server: &Path, config: &str) -> Result<Options, String> {
-        let failed = |reason: &str| format!("{} cannot read {config}: {reason}", server.display());
-        let output =
-            Command::new(server).args(Options::query(config)).stdin(Stdio::null()).output();
+        let [file, query] = Options::query(config);
+        Options::ask(server, &[&file, &query]).map(Options)
+    }
+
+    /// Asks a server program for its defaults of the [settings](super::settings) that matter for safety.
+    ///
+    /// # Errors
+    /// It has not printed them.
+    pub fn defaults(server: &Path) -> Result<Options, String> {
+        let help = Options::ask(server, &["--no-defaults", NO_DATA, "--verbose", "--help"])?;
+
+        // The help ends with a table of names and values.
+        let mut words = Vec::new();
+        for (name, value) in help.lines().filter_map(|line| line.split_once(' ')) {
+            if settings::ALL.iter().any(|setting| setting.option_name() == name) {
+                let value = value.trim().replace("(No default value)", "OFF");
+                words.push(format!("--{name}={value}"));
+            }
+        }
+        Ok(Options(words.join(" ")))
+    }
+
+    /// Runs a server program with arguments that make it print something and exit.
+    pub(super) fn ask(server: &Path, arguments: &[&str]) -> Result<String, String> {
+        let command_line = format!("{} {}", server.display(), arguments.join(" "));
+        let failed = |reason: &str| format!("'{command_line}' fails: {reason}");
+        let output = Command::new(server).args(arguments).stdin(Stdio::null()).output();
         let output = output.map_err(|error| failed(&error.to_string()))?;
 
         if !output.status.success() {
             let complaint = String::from_utf8_lossy(&output.stderr);
             return Err(failed(complaint.lines().next().unwrap_or("it gives no reason")));
         }
-        Ok(Options(String::from_utf8_lossy(&output.stdout).into_owned()))
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     /// Adds options that override these.
@@ -38,8 +67,9 @@ impl Options {
 
     /// Only the named options. Others may contain passwords.
     #[must_use]
-    pub fn only<'a>(&self, names: impl Iterator<Item = &'a str>) -> Options {
-        let words = names.filter_map(|name| Some(format!("--{name}={}", self.value(name)?)));
+    pub fn only(&self, names: impl Iterator<Item = impl AsRef<str>>) -> Options {
+        let word = |name: &str| Some(format!("--{name}={}", self.value(name)?));
+        let words = names.filter_map(|name| word(name.as_ref()));
         Options(Vec::from_iter(words).join(" "))
     }
 
@@ -62,12 +92,6 @@ impl Options {
     /// The value of an option, named with hyphens. It is empty if the option has none, and `0` if it is negated.
     pub fn value(&self, wanted: &str) -> Option<&str> {
         self.values(wanted).next()
-    }
-
-    /// Whether a binary log is enabled, and nobody has chosen when it is flushed. MariaDB then never does that.
-    pub fn has_default_log_flushing(&self) -> bool {
-        let is_enabled = self.value("log-bin").is_some() && !self.is_negated("log-bin");
-        is_enabled && self.value("sync-binlog").is_none()
     }
 
     /// The values of an option that may be repeated, the last one first.

@@ -11,20 +11,14 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-use super::scheduler;
+use super::{scheduler, settings};
 use crate::declare::{Code, Failure};
 
 /// The file, and the copy that the server prefers if a crash has left it.
 const FILES: [&str; 2] = ["mysqld-auto.cnf", "mysqld-auto.cnf.backup"];
-/// The variables that the agent sets to 1 for a replicated server.
-const REQUIRED: [&str; 6] = [
-    "read_only",
-    "super_read_only",
-    "skip_replica_start",
-    "skip_slave_start",
-    "sync_binlog",
-    "innodb_flush_log_at_trx_commit",
-];
+/// The variables that the agent sets to 1 for a replicated server, besides those of [`settings::flushing`].
+const REQUIRED: [&str; 4] =
+    ["read_only", "super_read_only", "skip_replica_start", "skip_slave_start"];
 /// The limit for the file, in bytes.
 const LIMIT: u64 = 16 << 20;
 
@@ -95,7 +89,8 @@ fn remove_conflicts(section: &mut Map<String, Value>, conflicts: &mut Conflicts)
             conflicts.scheduler = Some(is_on);
             is_on
         } else {
-            REQUIRED.contains(&name.as_str()) && !matches!(value, "ON" | "1")
+            let mut required = settings::flushing().map(|setting| setting.name).chain(REQUIRED);
+            required.any(|required| required == name) && !matches!(value, "ON" | "1")
         };
         if is_conflict {
             conflicts.removed.push(format!("{name}={value}"));

@@ -107,7 +107,7 @@ pub fn all(options: &Options) -> Vec<Place<'_>> {
 }
 
 /// A place whose files must match the tables, but which a new copy of the data directory would not replace.
-pub(super) fn misplaced(options: &Options) -> Option<Place<'_>> {
+pub fn misplaced(options: &Options) -> Option<Place<'_>> {
     let data = normalize(data_directory(options));
     all(options)
         .into_iter()

@@ -11,6 +11,8 @@ use crate::declare::Failure;
 const FULL: u64 = 1 << 20;
 /// With fewer free bytes, a server may be unable to create its temporary files. It removes them again when it fails.
 const SCARCE: u64 = 16 << 20;
+/// With this many free bytes, a large volume needs no warning yet.
+const AMPLE: u64 = 20 << 30;
 
 /// The bytes that an ordinary user can still write, if the file system reports a size.
 pub fn free(directory: &Path) -> Option<u64> {
@@ -31,15 +33,26 @@ pub fn is_full(directory: &Path) -> bool {
     shortage(directory, FULL).is_some()
 }
 
-/// The condition of a running server on a full disk. It is only a warning: the server may still have room within its
-/// files.
+/// Describes a disk that has less than a tenth of its size and less than [`AMPLE`] free.
+fn low_space(directory: &Path) -> Option<String> {
+    let stats = statvfs(directory).ok()?;
+    let is_low = stats.blocks_available() < stats.blocks() / 10;
+    let mib = free(directory).filter(|free| is_low && *free < AMPLE)? >> 20;
+    Some(format!("the disk of {} is almost full ({mib} MiB free)", directory.display()))
+}
+
+/// The condition of a running server on a disk that is full, or almost so. It is only a warning: the server may still
+/// have room within its files.
 pub fn condition(directory: &Path) -> Option<Condition> {
-    let text = format!("{}, so writes may fail or wait", shortage(directory, FULL)?);
+    let (code, text) = match shortage(directory, FULL) {
+        Some(shortage) => ("disk-full", format!("{shortage}, so writes may fail or wait")),
+        None => ("disk-low", low_space(directory)?),
+    };
     let advice = format!(
         "free space, or grow the volume that 'df -h {}' shows on that node",
         directory.display()
     );
-    Some(Condition::new(Severity::Warning, "disk-full", text, advice))
+    Some(Condition::new(Severity::Warning, code, text, advice))
 }
 
 /// Describes a nearly full disk, which is the likely reason if a server has exited.

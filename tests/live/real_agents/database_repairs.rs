@@ -784,8 +784,14 @@ fn single_disk(pair: &Pair) -> Done {
         small 'set global innodb_flush_log_at_trx_commit=0, read_only=1'
         reports 0 monitor 'log-not-flushed.*at_trx_commit=0'; grep 'read-only.*refuses writes' /srv/said
         small 'set global innodb_flush_log_at_trx_commit=1, read_only=0'
+        if sql -Ne 'select version()' | grep MariaDB; then
+            record=$(ls /srv/small/m*_upgrade_info); cp $record /srv/record; echo 10.3.1-MariaDB > $record
+            reports 0 monitor 'upgrade-needed.*tables of 10.3'; cp /srv/record $record
+        fi
         OCF_CHECK_LEVEL=10 OCF_RESKEY_test_user=stranger OCF_RESKEY_test_passwd=x reports 0 monitor login-refused
         OCF_RESKEY_test_user=stranger OCF_RESKEY_test_passwd=x reports 0 monitor login-refused
+        agent stop; OCF_RESKEY_additional_parameters='--skip-networking --sync-binlog=0'; agent start
+        OCF_RESKEY_test_user=stranger reports 0 monitor 'log-not-flushed.*sync_binlog=0'; grep login-missing /srv/said
         mount -t tmpfs none /srv/small; reports 0 monitor 'critical.wrong-data-directory'; umount /srv/small
         mv /srv/small/mysql /srv/small/gone; reports 0 monitor 'critical.wrong-data-directory.*deleted'; mv /srv/small/gone /srv/small/mysql
         ends 1 cp /dev/zero /srv/small/fill; reports 0 monitor 'disk-full.*/srv/small'

@@ -6,6 +6,7 @@ use std::time::Instant;
 use crm_api::observation::{Check, Need, Outcome};
 use nix::unistd::User;
 use resource_agents::mysql::options::Options;
+use resource_agents::mysql::settings::{self, Harm, Setting, Settings};
 use resource_agents::mysql::{identity, places};
 
 use super::binding::Binding;
@@ -34,25 +35,6 @@ const USUAL_PLUGIN_DIRECTORY: &str = "/usr/lib/mysql/plugin";
 
 /// MariaDB's exit statuses for an unknown option or variable, an unknown suffix, and an invalid value.
 const BAD_OPTION: [i32; 4] = [2, 7, 9, 13];
-/// Parts of the names of options that are unknown without the data directory, in which their plug-in may be registered.
-const PLUGIN_OPTIONS: [&str; 16] = [
-    "audit",
-    "semi_sync",
-    "password",
-    "rocksdb",
-    "spider",
-    "mroonga",
-    "tokudb",
-    "s3_",
-    "connect_",
-    "connection_control",
-    "group_replication",
-    "clone_",
-    "query_response",
-    "sql_error_log",
-    "pam_",
-    "gssapi",
-];
 
 fn is_shared(line: &str) -> bool {
     let name = line.split('=').next().unwrap_or_default().replace('-', "_");
@@ -120,13 +102,19 @@ impl Host<'_> {
 
         let inputs = inputs(&server, &content);
         let Some(flavor) = self.flavor(&server, &subject, &inputs) else { return };
-        self.test_options(&server, flavor, config, &inputs);
 
         let subject = format!("the options of {}", database.id);
         let [file, query] = Options::query(config);
-        match command::run(&server, &[&file, &query], &[], self.deadline) {
-            Ok(Exit { status: 0, stdout, .. }) => self.options(database, flavor, Options(stdout)),
-            Ok(Exit { stderr, .. }) => self.give_up(Need::File, &subject, &complaint(&stderr)),
+        let configured = match command::run(&server, &[&file, &query], &[], self.deadline) {
+            Ok(Exit { status: 0, stdout, .. }) => Ok(Options(stdout)),
+            Ok(Exit { stderr, .. }) => Err(complaint(&stderr)),
+            Err(reason) => Err(reason),
+        };
+
+        let plugins = plugin_directory(&server, configured.as_ref().ok());
+        self.test_options(&server, flavor, config, &plugins, &inputs);
+        match configured {
+            Ok(configured) => self.options(database, &server, configured),
             Err(reason) => self.give_up(Need::File, &subject, &reason),
         }
     }
@@ -186,7 +174,14 @@ impl Host<'_> {
     }
 
     /// Has the server test its configuration, unless neither has changed since it last did.
-    fn test_options(&mut self, server: &Path, flavor: Flavor, config: &str, inputs: &str) {
+    fn test_options(
+        &mut self,
+        server: &Path,
+        flavor: Flavor,
+        config: &str,
+        plugins: &Path,
+        inputs: &str,
+    ) {
         let subject = format!(
             "{} --defaults-file={config} {}",
             server.display(),
@@ -196,7 +191,9 @@ impl Host<'_> {
             return self.remember(Need::Test, &subject, outcome, inputs);
         }
 
-        let Exit { status, stderr, .. } = match run_test(server, flavor, config, self.deadline) {
+        let deadline = self.deadline;
+        let test = |options: &[String]| run_test(server, flavor, config, options, deadline);
+        let Exit { status, stderr, .. } = match test(&[]) {
             Ok(exit) => exit,
             Err(reason) => return self.give_up(Need::Test, &subject, &reason),
         };
@@ -206,8 +203,15 @@ impl Host<'_> {
 
         let complaint = complaint(&stderr);
         let reason = format!("the server rejects {config}: {complaint}");
+        // The data directory has the list of the plug-ins in use, and of MySQL's components, whose options have a dot.
+        let is_of_component = flavor == Flavor::MySql
+            && complaint
+                .trim_end_matches('.')
+                .rsplit(' ')
+                .next()
+                .is_some_and(|name| name.contains('.') && !name.contains('/'));
         let is_of_plugin =
-            PLUGIN_OPTIONS.iter().any(|part| complaint.replace('-', "_").contains(part));
+            is_of_component || test(&loading_all(plugins)).is_ok_and(|exit| exit.status == 0);
         if is_of_plugin || self.storage.unreachable_in(&complaint).is_some() {
             let reason = format!("it cannot pass without the data: {complaint}");
             self.skip(Need::Test, &subject, &reason);
@@ -237,7 +241,7 @@ impl Host<'_> {
     }
 
     /// Checks what follows from the options in the configuration.
-    fn options(&mut self, database: &Database, flavor: Flavor, configured: Options) {
+    fn options(&mut self, database: &Database, server: &Path, configured: Options) {
         let Database { id, moving, .. } = database;
         if let Some(reason) = database.binding.obstacle(&configured) {
             self.add(
@@ -251,15 +255,7 @@ impl Host<'_> {
 
         if let Some(outcome) = moving.as_ref().and_then(|_| data_files(&options, self.storage)) {
             self.add(Need::DataFiles, &format!("the file layout of {id}"), outcome);
-
-            if flavor == Flavor::MariaDb && options.has_default_log_flushing() {
-                let reason = "MariaDB has a binary log without sync_binlog=1, so a power loss can roll back acknowledged rows until it has been restarted with that";
-                self.add(
-                    Need::File,
-                    &format!("the binary log of {id}"),
-                    Outcome::Failed(reason.into()),
-                );
-            }
+            self.flushing(id, server, &options);
         }
         for file in startup_files(&options) {
             self.path(file);
@@ -269,7 +265,7 @@ impl Host<'_> {
             self.path(Path::new(directory));
             self.access(USUAL_USER, Use::Write, Path::new(directory));
         }
-        for library in plugin_libraries(&options) {
+        for library in plugin_libraries(server, &options) {
             self.path(&library);
             self.access(USUAL_USER, Use::Read, &library);
         }
@@ -285,6 +281,28 @@ impl Host<'_> {
             directories.extend(temporary_directories(&options));
             directories.iter().for_each(|directory| self.access(USUAL_USER, Use::Write, directory));
         }
+    }
+
+    /// Reports a server that would not flush every commit, although no option asks for that.
+    fn flushing(&mut self, id: &str, server: &Path, options: &Options) {
+        let subject = format!("the binary log of {id}");
+        let stated = options.only(settings::ALL.iter().map(Setting::option_name));
+        let inputs = format!("{} {}", stated.0, installation_time(server));
+        if let Some(outcome) = self.known(&subject, &inputs) {
+            return self.remember(Need::File, &subject, outcome, &inputs);
+        }
+
+        let settings = match Options::defaults(server) {
+            Ok(defaults) => Settings::of(&defaults.then(&stated.0)),
+            Err(reason) => return self.give_up(Need::File, &subject, &reason),
+        };
+        let outcome = match settings.unsafe_value(Harm::LostCommits) {
+            Some(found) if stated.value(&found.setting.option_name()).is_none() => Outcome::Failed(
+                format!("by default the server has {found}; set it to 1, and restart it"),
+            ),
+            _ => Outcome::Present(String::new()),
+        };
+        self.remember(Need::File, &subject, outcome, &inputs);
     }
 
     /// The server may have further groups or another user, so a refusal counts only if another node has none.
@@ -316,8 +334,11 @@ pub fn pid_file_subject(pid_file: &Path) -> String {
 
 /// A digest of the server's program and its configuration.
 fn inputs(server: &Path, content: &Content) -> String {
-    let installed = format!("{:?}", server.metadata().and_then(|file| file.modified()).ok());
-    digest(content.lines.iter().chain([&installed]))
+    digest(content.lines.iter().chain([&installation_time(server)]))
+}
+
+fn installation_time(server: &Path) -> String {
+    format!("{:?}", server.metadata().and_then(|file| file.modified()).ok())
 }
 
 fn version(server: &Path, deadline: Instant) -> Result<String, String> {
@@ -345,9 +366,26 @@ fn temporary_directories(options: &Options) -> impl Iterator<Item = PathBuf> {
     options.path("tmpdir").unwrap_or("/tmp").split(':').map(PathBuf::from)
 }
 
+/// The directory that the options name, or else that of the server's installation.
+fn plugin_directory(server: &Path, options: Option<&Options>) -> PathBuf {
+    let configured = options.and_then(|options| options.path("plugin-dir")).map(PathBuf::from);
+    let bundled = server.ancestors().nth(2).map(|prefix| prefix.join("lib/plugin"));
+    configured.or(bundled.filter(|path| path.is_dir())).unwrap_or(USUAL_PLUGIN_DIRECTORY.into())
+}
+
+/// The options that load every installed plug-in.
+fn loading_all(directory: &Path) -> Vec<String> {
+    let files = directory.read_dir().into_iter().flatten().flatten();
+    let names = files.filter_map(|file| file.file_name().into_string().ok());
+    names
+        .filter(|name| name.ends_with(".so"))
+        .map(|name| format!("--plugin-load-add={name}"))
+        .collect()
+}
+
 /// The libraries that the server loads when it starts. The options have lists of `LIBRARY` or `PLUGIN=LIBRARY`.
-fn plugin_libraries(options: &Options) -> Vec<PathBuf> {
-    let directory = Path::new(options.path("plugin-dir").unwrap_or(USUAL_PLUGIN_DIRECTORY));
+fn plugin_libraries(server: &Path, options: &Options) -> Vec<PathBuf> {
+    let directory = plugin_directory(server, Some(options));
     let lists = options.values("plugin-load-add").chain(options.value("plugin-load"));
 
     let entries = lists.flat_map(|list| list.split(';')).filter(|entry| !entry.is_empty());
@@ -385,6 +423,7 @@ fn run_test(
     server: &Path,
     flavor: Flavor,
     config: &str,
+    further_options: &[String],
     deadline: Instant,
 ) -> Result<Exit, String> {
     // A test that fails is repeated in every run, and must not write to a disk.
@@ -399,7 +438,7 @@ fn run_test(
         format!("--log-bin-index={empty}/index"),
         format!("--loose-aria-log-dir-path={empty}"),
     ];
-    let mut arguments = Vec::from_iter(places.iter().map(String::as_str));
+    let mut arguments = Vec::from_iter(places.iter().chain(further_options).map(String::as_str));
     arguments.extend(["--skip-log-bin", "--skip-log-error"]);
     arguments.extend(flavor.test_options());
 
@@ -430,7 +469,7 @@ mod tests {
     fn every_library_that_is_loaded_is_needed() {
         let options =
             "--plugin_dir=/p --plugin_load_add=audit --plugin-load-add=a=one.so;two --port=1";
-        let libraries = plugin_libraries(&Options(options.into()));
+        let libraries = plugin_libraries(Path::new("/sbin/mariadbd"), &Options(options.into()));
 
         assert_eq!(libraries, ["/p/one.so", "/p/two.so", "/p/audit.so"].map(PathBuf::from));
     }
@@ -480,14 +519,6 @@ mod tests {
     fn a_certificate_outside_the_data_directory_is_needed() {
         let options = Options("--ssl_cert=/etc/mysql/cert.pem --ssl-key=key.pem".into());
         assert_eq!(Vec::from_iter(startup_files(&options)), [Path::new("/etc/mysql/cert.pem")]);
-    }
-
-    #[test]
-    fn only_a_binary_log_without_sync_binlog_has_the_default_flushing() {
-        let all =
-            ["--log_bin", "", "--log-bin=bin --skip-log-bin", "--log_bin=bin --sync_binlog=0"];
-        let found = all.map(|text| Options(text.into()).has_default_log_flushing());
-        assert_eq!(found, [true, false, false, false]);
     }
 
     #[test]

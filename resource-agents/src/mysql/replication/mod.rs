@@ -36,6 +36,7 @@ use super::memory::Role;
 use super::primary::{Mode, Primary};
 use super::semi_sync::{Demand, SemiSync, UNAVAILABLE};
 use super::server::Server;
+use super::settings::Settings;
 use super::{identity, login, memory, record, warn_on_failure};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
@@ -145,9 +146,9 @@ impl<'a> Replication<'a> {
         &self.database.client
     }
 
-    /// See [`Database::skipping_option`].
-    pub fn skipping_option(&self) -> Option<String> {
-        self.database.skipping_option()
+    /// The server's variables when the agent connected.
+    pub fn settings(&self) -> &Settings {
+        &self.database.variables
     }
 
     /// Notes the role, for later monitors that cannot log in.

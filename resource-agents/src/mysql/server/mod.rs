@@ -19,6 +19,7 @@ use nix::unistd::{Gid, Group, Uid, User};
 
 use super::client::{Client, SECRETS};
 use super::options::Options;
+use super::settings::{self, Setting};
 use super::timeouts::{HUNG, Timeouts};
 use crate::declare::{Code, Context, Failure};
 use crate::launch::Launch;
@@ -229,9 +230,7 @@ impl Server<'_> {
 
     /// The output of `--version`, or the empty string if the server cannot be run.
     fn version(&self) -> Result<String, Failure> {
-        let output = Command::new(self.unwrapped()?).arg("--version").stdin(Stdio::null()).output();
-        let stdout = output.map(|output| output.stdout).unwrap_or_default();
-        Ok(String::from_utf8_lossy(&stdout).into_owned())
+        Ok(Options::ask(&self.unwrapped()?, &["--version"]).unwrap_or_default())
     }
 }
 
@@ -242,6 +241,13 @@ impl Server<'_> {
         let configured = Options::read(&self.unwrapped()?, self.config())
             .map_err(|reason| Failure::new(Code::Error, reason))?;
         Ok(configured.then(&self.option("datadir", "datadir")).then(self.additional_parameters()))
+    }
+
+    /// The options for the table of [`settings`] with which the server starts, including its defaults.
+    pub fn starting_settings(&self) -> Result<Options, Failure> {
+        let defaults = Options::defaults(&self.unwrapped()?)
+            .map_err(|reason| Failure::new(Code::Error, reason))?;
+        Ok(defaults.then(&self.options()?.0).only(settings::ALL.iter().map(Setting::option_name)))
     }
 
     fn additional_parameters(&self) -> &str {

@@ -8,7 +8,7 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use nix::unistd::{Gid, Uid, chown};
 
@@ -127,8 +127,8 @@ impl Server<'_> {
 
 /// Whether a server program has the option to initialize a data directory.
 fn can_initialize(server: &Path) -> bool {
-    let help = Command::new(server).args(["--no-defaults", "--verbose", "--help"]).output();
-    help.is_ok_and(|help| String::from_utf8_lossy(&help.stdout).contains("--initialize-insecure"))
+    let help = Options::ask(server, &["--no-defaults", "--verbose", "--help"]);
+    help.is_ok_and(|help| help.contains("--initialize-insecure"))
 }
 
 /// Creates the error log if it is missing, and sets its owner and permissions.

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use super::{Server, WORKSPACE};
 use crate::declare::{Code, Failure};
+use crate::mysql::settings::{self, Setting};
 use crate::mysql::stall::{Stall, Work};
 use crate::mysql::{error_log, ping, space};
 
@@ -142,6 +143,11 @@ impl Server<'_> {
             command.arg(format!("--ignore-db-dirs={WORKSPACE}"));
         }
         command.arg(format!("--log-error={}", self.error_log().display())).args(options);
+        if self.context.is_promotable() {
+            // A server skips its own transactions when it replicates. After a power loss, its binary log must
+            // therefore hold everything that replicas have received from it.
+            command.args(settings::flushing().map(Setting::safe_option));
+        }
 
         // The last option wins, so the administrator's override all of the agent's except that for the scheduler.
         command.args(self.additional_parameters().split_whitespace());

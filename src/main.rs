@@ -105,8 +105,13 @@ fn run() -> ExitCode {
     }
 
     let named = run_named(called, arguments);
-    // A program and a level of the shell share this name.
-    let of_shell = matches!(arguments, [sbd, word, ..] if sbd == SBD && crm_shell::levels::sbd::is_command(word));
+    // A program and a level of the shell share these names.
+    let of_shell = match arguments {
+        [sbd, word, ..] if sbd == SBD => crm_shell::levels::sbd::is_command(word),
+        // Only the shell can ask the other nodes.
+        [lvs, rest @ ..] if lvs == "lvs" => rest.iter().any(|word| word == "--wait"),
+        _ => false,
+    };
     let program = arguments.split_first().filter(|_| !of_shell);
     let second = || program.and_then(|(first, rest)| run_named(first, rest));
     named.or_else(second).unwrap_or_else(|| crm_shell::run(arguments, &built_in()))

@@ -2,15 +2,15 @@
 
 use crm_client::failure::Outcome;
 use crm_language::message::Message;
-use crm_lvs::command::{Command, confirm_drain, look};
+use crm_lvs::command::{Command, confirm_drain, look, selectors};
 
 use crate::command::Call;
 use crate::session::Session;
 use crate::{daemon, editor};
 
 pub(crate) const HELP: &str = "Without arguments: this node's services, real servers, connections and failed checks.\n\
-    out, in: drain real servers (ADDRESS or ADDRESS:PORT), or put them back. With -w, the command waits for the cluster, \
-    and fails unless the directors of this node have applied the change.\n\
+    out, in: drain real servers (HOST or HOST:PORT), or put them back. With -w, the command waits for the cluster, \
+    and fails unless the directors of this node have applied the change. out --wait also waits until their connections have ended.\n\
     check: show how an ldirectord.cf or keepalived.conf is understood; --host on that host, --table as ipvsadm --save -n would.\n\
     save, restore: print or load the kernel's table, in the format of ipvsadm --save.\n\
     reload: make the directors of this node read their files again.";
@@ -43,11 +43,14 @@ pub(crate) fn lvs(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     session.printer.print(&command.run()?);
 
-    if let Command::Drain { servers, out } = command
-        && session.options.wait
-    {
+    let Command::Drain { servers, out, waits } = command else { return Ok(()) };
+    if session.options.wait || waits {
         daemon::wait_idle(session)?;
         confirm_drain(servers, out)?;
+    }
+    if waits {
+        let addresses = Vec::from_iter(selectors(servers)?.iter().map(ToString::to_string));
+        crm_stacks::drain::await_end(session, &addresses)?;
     }
     Ok(())
 }

@@ -4,8 +4,10 @@
 //! [`Dialog`](crm_client::dialog::Dialog). It then sends each step to the daemons of its nodes, which run it in the child
 //! process [`host_task`]. Last, it [waits](wait) until the service is up.
 
+mod account;
 mod address;
 pub mod dispatch;
+pub mod drain;
 mod existing;
 pub mod fencing;
 pub mod host_task;

@@ -3,13 +3,14 @@
 use std::fmt;
 
 use crm_api::task::Task;
+use crm_api::task::database::Account;
 use crm_api::task::host::{DiskFacts, HostFacts, HostTask};
 use crm_client::dialog::Dialog;
 use crm_client::failure::Outcome;
 use crm_client::problems::units::DATABASE_UNITS;
 use crm_language::message::Message;
 
-use crate::dispatch;
+use crate::{account, dispatch, mysql_replication};
 
 const DRBD_UNIT: &str = "drbd.service";
 const DATABASE_SOCKET: &str = "mariadb.socket";
@@ -23,7 +24,43 @@ pub struct Plan {
     pub reminder: Option<&'static str>,
     /// Why clients may not be served although everything runs.
     pub doubt: Option<String>,
+    /// What follows the commit of the configuration.
+    pub sequel: Option<Sequel>,
+    /// The resource and the parameter whose secret is the password of an account that the steps create.
+    pub secret: Option<(String, &'static str, Account)>,
     steps: Vec<Step>,
+}
+
+/// The part of a setup that needs the stack to run.
+#[derive(Debug)]
+pub enum Sequel {
+    /// Creates the account of a database's monitor.
+    MonitorAccount {
+        /// The ID of the server's resource.
+        server: String,
+    },
+    /// Copies the primary's data to the replicas.
+    FirstCopy {
+        /// The ID of the server's resource.
+        server: String,
+        /// Their nodes.
+        replicas: Vec<String>,
+    },
+}
+
+impl Sequel {
+    /// Carries it out.
+    ///
+    /// # Errors
+    /// The stack does not start, or a step has failed.
+    pub fn run(&self, dialog: &mut dyn Dialog) -> Outcome {
+        match self {
+            Sequel::MonitorAccount { server } => account::provide_for_monitor(dialog, server),
+            Sequel::FirstCopy { server, replicas } => {
+                mysql_replication::setup::copy_to_replicas(dialog, server, replicas)
+            }
+        }
+    }
 }
 
 /// A task, and the nodes that run it at the same time.
@@ -128,6 +165,10 @@ impl Plan {
     /// # Errors
     /// A step has failed. The later ones are not run.
     pub fn run(self, dialog: &mut dyn Dialog) -> Outcome {
+        if let Some((resource, parameter, account)) = &self.secret {
+            account::store(dialog, resource, parameter, account)?;
+        }
+
         for step in self.steps {
             if let Err(failure) = dispatch::run_on_all::<()>(dialog, &step.nodes, step.task) {
                 let advice = "remove the cause, and repeat the command to continue";

@@ -1,6 +1,6 @@
 //! The wizards that build a whole stack: they examine the nodes, plan tasks for them, and wait for the service.
 //!
-//! Each extends the *plain* wizard of the same name, which only configures resources. They keep no record. A plan
+//! A stack may extend a *plain* wizard of the same name, which only configures resources. They keep no record. A plan
 //! follows from what the nodes and their disks contain, so the same command continues after an interruption.
 
 use std::collections::BTreeMap;
@@ -15,14 +15,14 @@ use crm_language::wizard::{self, Expanded, Wizard};
 
 use crate::plan::Plan;
 use crate::request::Request;
-use crate::{dispatch, existing, mysql_drbd, vip_ipvs};
+use crate::{dispatch, existing, mysql_drbd, mysql_replication, vip_ipvs};
 
 /// Examines the nodes, and returns the plan for them and the stack's configuration.
 type Planner = fn(&mut dyn Dialog, Request) -> Result<(Plan, Expanded), Failure>;
 
 /// A row of [`STACKS`].
 struct Definition {
-    /// The name of the plain wizard that the stack extends.
+    /// The name of the wizard.
     name: &'static str,
     /// The end of the ID of its promotable primitive.
     promotable_suffix: &'static str,
@@ -30,16 +30,22 @@ struct Definition {
     planner: Planner,
 }
 
-const STACKS: [Definition; 2] = [
+const STACKS: [Definition; 3] = [
+    Definition {
+        name: "mysql-replication",
+        promotable_suffix: "",
+        wizard_text: include_str!("mysql_replication/mysql-replication.wizard"),
+        planner: mysql_replication::setup::plan,
+    },
     Definition {
         name: "mysql-drbd",
-        promotable_suffix: "drbd",
+        promotable_suffix: "-drbd",
         wizard_text: include_str!("mysql_drbd/mysql-drbd.wizard"),
         planner: mysql_drbd::setup::plan,
     },
     Definition {
         name: "vip-ipvs",
-        promotable_suffix: "director",
+        promotable_suffix: "-director",
         wizard_text: include_str!("vip_ipvs/vip-ipvs.wizard"),
         planner: vip_ipvs::plan,
     },
@@ -62,6 +68,11 @@ pub struct Setup {
 }
 
 impl Stack {
+    /// The wizards of all stacks.
+    pub fn wizards() -> impl Iterator<Item = Wizard> {
+        STACKS.into_iter().filter_map(|stack| wizard::read(stack.name, stack.wizard_text).ok())
+    }
+
     /// The stack that extends a plain wizard, if there is one.
     pub fn of(plain: &Wizard) -> Option<Stack> {
         let definition = STACKS.into_iter().find(|definition| definition.name == plain.name)?;
@@ -72,12 +83,14 @@ impl Stack {
         })
     }
 
-    /// The stack that extends a plain wizard, if `values` sets a parameter that only the stack has.
+    /// The stack that extends a plain wizard, if `values` sets a parameter that only the stack has. A stack
+    /// without a plain wizard is always chosen.
     pub fn chosen(plain: &Wizard, values: &BTreeMap<String, String>) -> Option<Stack> {
         let stack = Stack::of(plain)?;
-        let is_chosen = values
-            .keys()
-            .any(|name| has_parameter(&stack.wizard, name) && !has_parameter(plain, name));
+        let is_chosen = stack.wizard == *plain
+            || values
+                .keys()
+                .any(|name| has_parameter(&stack.wizard, name) && !has_parameter(plain, name));
         is_chosen.then_some(stack)
     }
 
@@ -99,11 +112,14 @@ impl Stack {
         request.members = members.into_iter().map(|member| member.name).collect();
         let configuration = Configuration::new(&dialog.access().cib()?);
         let address = format!("{}-ip", request.text("id"));
-        let promotable = format!("{}-{}", request.text("id"), self.promotable_suffix);
+        let promotable = format!("{}{}", request.text("id"), self.promotable_suffix);
 
         let work = match configuration.value(&address, "instance_attributes", "ip") {
             None => Some((self.planner)(dialog, request)?),
             Some(ip) if ip == request.text("ip") && configuration.find(&promotable).is_some() => {
+                if request.get("real").is_some() {
+                    vip_ipvs::real_servers::resolve(&mut request)?;
+                }
                 require_same_values(dialog, &request, &configuration, &promotable)?;
                 None
             }

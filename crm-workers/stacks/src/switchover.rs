@@ -79,8 +79,8 @@ fn move_to(dialog: &mut dyn Dialog, resources: &[String], promotable: &str, node
     })
 }
 
-/// Applies an action. Its messages are dropped, because they are about a temporary constraint.
-fn apply(dialog: &mut dyn Dialog, action: &Action) -> Outcome {
+/// Applies an action. Its messages are dropped, because they are about a step that the administrator has not typed.
+pub(crate) fn apply(dialog: &mut dyn Dialog, action: &Action) -> Outcome {
     let terms = dialog.begin_action();
 
     Client::new(dialog.access()).apply(action, terms)?;

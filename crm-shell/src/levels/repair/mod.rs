@@ -5,7 +5,7 @@ use crm_language::vocabulary::boolean;
 use crm_stacks::mysql_drbd::layout;
 use crm_stacks::mysql_drbd::repair::rebuild::Options;
 use crm_stacks::mysql_drbd::repair::{self, ResourceName};
-use crm_stacks::mysql_replication;
+use crm_stacks::mysql_replication::reseed::{self, Consent};
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::session::Session;
@@ -104,5 +104,5 @@ fn reseed(session: &mut Session, call: &Call<'_>) -> Outcome {
     let resource = &call.arguments[0].text;
     let node = &call.arguments[1].text;
 
-    mysql_replication::reseed::reseed(session, resource, node)
+    reseed::reseed(session, resource, node, Consent::Needed)
 }

@@ -44,7 +44,7 @@ pub fn secret(session: &mut Session, call: &Call<'_>) -> Outcome {
             keep(session, id, name, Some(&value))?;
             if given.as_deref() == Some(REFERENCE) && is_started_service(session, id) {
                 session.note(format!(
-                    "{id} is not restarted, so what it has started keeps the old {name} until 'crm resource restart {id}'"
+                    "{id} is not restarted; its agent gets the new {name} from now on. If it is read only at a start, run 'crm resource restart {id}'"
                 ));
             }
             refer(session, id, name, REFERENCE)

@@ -236,7 +236,7 @@ pub const COMMANDS: &[Command] = &[
     .help(crate::import::HELP),
     Command::new(
         "lvs",
-        "lvs [{out|in} <server> ... | check [--host <name>] [--table] <file> | save | restore <file> | reload]",
+        "lvs [{out [--wait]|in} <server> ... | check [--host <name>] [--table] <file> | save | restore <file> | reload]",
         "inspect the load balancer (ipvs), and drain real servers",
         (0, None),
         &[Argument::OneOf(&["out", "in", "check", "save", "restore", "reload"]), Argument::File],

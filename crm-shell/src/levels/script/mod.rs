@@ -57,8 +57,8 @@ pub const COMMANDS: &[Command] = &[
         Action::Run(run),
     )
     .help(
-        "For example: run vip-ipvs directors=all ip=192.0.2.10 port=80 real=\"192.0.2.21 192.0.2.22\"\n             run mysql-drbd disk=/dev/sdb ip=192.0.2.20\n\
-         These two also prepare the nodes, after showing their plan; in a script, confirm it with -y.\n\
+        "For example: run vip-ipvs directors=all ip=192.0.2.10 port=80 real=\"192.0.2.21 192.0.2.22\"\n             run mysql-drbd disk=/dev/sdb ip=192.0.2.20\n             run mysql-replication ip=192.0.2.30\n\
+         These three also prepare the nodes, after showing their plan; in a script, confirm it with -y.\n\
          At the prompt values that are missing are asked for. Everything is committed at once or not at all.\n\
          The wizard 'fencing' instead commits one device at a time, and resets the nodes.",
     ),
@@ -72,13 +72,18 @@ pub const COMMANDS: &[Command] = &[
     ),
 ];
 
-/// The wizards of [`wizard::all`], and `fencing`, which only the shell can run.
+/// The wizards of [`wizard::all`], and those that only the shell can run.
 pub fn all_wizards(directory: Option<&str>) -> (BTreeMap<String, Wizard>, Vec<String>) {
     let (mut found, wrong) = wizard::all(directory);
-    if let Some(fencing) = crm_stacks::fencing::wizard() {
-        found.entry(fencing.name.clone()).or_insert(fencing);
+    for wizard in procedures() {
+        found.entry(wizard.name.clone()).or_insert(wizard);
     }
     (found, wrong)
+}
+
+/// The wizards that do more than make statements.
+fn procedures() -> impl Iterator<Item = Wizard> {
+    Stack::wizards().chain(crm_stacks::fencing::wizard())
 }
 
 /// All wizards; files that cannot be understood are told of.
@@ -95,7 +100,7 @@ fn wizards(session: &mut Session) -> BTreeMap<String, Wizard> {
 /// There is none; the nearest one is named.
 pub fn find(session: &mut Session, name: &str) -> Result<Wizard, Failure> {
     let mut all = wizards(session);
-    all.retain(|_, wizard| !is_fencing(wizard));
+    all.retain(|_, wizard| procedures().all(|procedure| procedure != *wizard));
     Ok(find_wizard(all, name)?)
 }
 
@@ -142,7 +147,7 @@ fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
     if session.printer.json {
         return session.printer.print_json(&wizard_json(&wizard));
     }
-    let whole = Stack::of(&wizard).map(|stack| {
+    let whole = Stack::of(&wizard).filter(|stack| stack.wizard != wizard).map(|stack| {
         format!(
             "{}\nWith none but the following parameters, it only configures the cluster:\n\n",
             parameters(&stack.wizard)
@@ -298,14 +303,16 @@ fn build(
             session.note("the cluster has this stack already, so its configuration and its data stay as they are");
             Expanded { configuration: String::new(), after: String::new() }
         }
-        Some((plan, made)) => {
+        Some((mut plan, made)) => {
             require_accepted(try_out(session, name, &made)?)?;
             if runs {
                 plan.confirm(session)?;
+                let sequel = plan.sequel.take();
                 plan.run(session)?;
                 session.editor = None;
                 put_in_force(session, name, &made)?;
                 editor::settle(session)?;
+                sequel.map_or(Ok(()), |sequel| sequel.run(session))?;
             } else {
                 plan.show(session);
             }

@@ -28,6 +28,9 @@ pub(super) fn perform(task: HostTask) -> Result<Value> {
             return Ok(json!(inspect_machine(programs, files)?));
         }
         HostTask::IsAnswered(address) => return Ok(json!(is_answered(address))),
+        HostTask::CountConnections(servers) => {
+            return Ok(json!(crm_lvs::command::count_connections(&servers)?));
+        }
         HostTask::EraseDisk(path) => disk::erase(&path)?,
         HostTask::DisableUnits(units) => control("disable", &units, |facts| facts.enabled_units)?,
         HostTask::StopUnits(units) => control("stop", &units, |facts| facts.active_units)?,

@@ -1,7 +1,11 @@
 //! Runs the system's programs, without a shell.
 
+use std::fs::File;
+use std::io::{Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+use nix::sys::memfd::{MFdFlags, memfd_create};
 
 use super::Result;
 
@@ -16,12 +20,27 @@ pub fn find(name: &str) -> Option<PathBuf> {
 
 /// Runs a program in the C locale, and returns its trimmed standard output. An error quotes the program's output.
 pub fn run(name: &str, arguments: &[&str]) -> Result<String> {
+    run_on(name, arguments, Stdio::null())
+}
+
+/// The same with a text on its standard input, which neither other users nor a disk get to see.
+pub fn feed(name: &str, arguments: &[&str], input: &str) -> Result<String> {
+    let in_memory = || -> std::io::Result<File> {
+        let mut file = File::from(memfd_create(c"input", MFdFlags::MFD_CLOEXEC)?);
+        file.write_all(input.as_bytes())?;
+        file.rewind()?;
+        Ok(file)
+    };
+    run_on(name, arguments, in_memory().map_err(about(name))?.into())
+}
+
+fn run_on(name: &str, arguments: &[&str], input: Stdio) -> Result<String> {
     let program = find(name).ok_or_else(|| format!("{name} is not installed"))?;
     let output = Command::new(program)
         .args(arguments)
         .env("PATH", PATH)
         .env("LC_ALL", "C")
-        .stdin(Stdio::null())
+        .stdin(input)
         .output()
         .map_err(about(name))?;
     if output.status.success() {

@@ -1,12 +1,14 @@
-//! `crm drbd-ban-peer`: the common case of DRBD 8.4's `fence-peer` handler, for which every failover waits.
+//! `crm drbd-ban-peer`: the common cases of DRBD 8.4's `fence-peer` handler, for which writes and failovers wait.
 //!
-//! If a fence device has fenced the peer and this node's disk is up to date, the command adds the same constraint as
-//! `crm-fence-peer.sh`, which needs some thirty processes for that. In any other case the command fails, and the
-//! handler falls back to that script. The constraint, or *ban*, allows only this node to be promoted.
+//! The command adds the same constraint as `crm-fence-peer.sh`, which needs some thirty processes for that. The
+//! constraint, or *ban*, allows only this node to be promoted. This node's disk must be up to date, and the peer must be
+//! unable to ignore the ban: either a fence device has fenced it, or it has taken part in the commit, as when only the
+//! replication link has failed. In any other case the command fails, and the handler falls back to that script.
 
 use std::io::Write as _;
 use std::process::{Command, ExitCode};
 
+use crm_api::proto::StateReply;
 use crm_core::cib::Element;
 use crm_core::model::ownership::drbd_bans;
 use crm_core::model::status::fencing::fenced_by_devices;
@@ -29,9 +31,9 @@ pub fn main(arguments: &[String]) -> ExitCode {
 /// Commits the ban. Returns `None` if this is not the common case, or if any step fails.
 fn ban(resource: &str, peer: &str) -> Option<()> {
     let mut access = crm_client::access::open();
-    let node = access.state(None).ok()?.local_node;
+    let state = access.state(None).ok()?;
     let cib = access.cib().ok()?;
-    let constraint = constraint(&cib, resource, &node, peer)?;
+    let constraint = constraint(&cib, resource, &state.local_node)?;
 
     let output = Command::new("drbdsetup").args(crm_drbd::QUERY).output().ok()?;
     let status = crm_drbd::read_one(&String::from_utf8_lossy(&output.stdout), resource);
@@ -40,18 +42,26 @@ fn ban(resource: &str, peer: &str) -> Option<()> {
         return None;
     }
 
-    let mut configuration = cib.child("configuration")?.clone();
-    configuration.child_or_insert("constraints").push(constraint);
-    access.commit(&cib, &configuration, "crm drbd-ban-peer").ok()
-}
-
-/// The ban to add. Returns `None` unless a device has fenced `peer`, a clone manages `resource`, and there is no ban
-/// yet.
-fn constraint(cib: &Element, resource: &str, node: &str, peer: &str) -> Option<Element> {
-    if !fenced_by_devices(cib).any(|name| name == peer) {
+    let is_fenced = fenced_by_devices(&cib).any(|name| name == peer);
+    let is_only_link_lost = status.primary && is_member(&state, peer);
+    if !is_fenced && !is_only_link_lost {
         return None;
     }
 
+    let mut configuration = cib.child("configuration")?.clone();
+    configuration.child_or_insert("constraints").push(constraint);
+    access.commit(&cib, &configuration, "crm drbd-ban-peer").ok()?;
+
+    // A peer that had just failed is no longer a member when the commit has completed without it.
+    (is_fenced || is_member(&access.state(None).ok()?, peer)).then_some(())
+}
+
+fn is_member(state: &StateReply, node: &str) -> bool {
+    state.quorate && state.members.iter().any(|member| member.name == node && member.online)
+}
+
+/// The ban to add. Returns `None` unless a clone manages `resource`, and there is no ban yet.
+fn constraint(cib: &Element, resource: &str, node: &str) -> Option<Element> {
     let configuration = cib.child("configuration")?;
     let clone = drbd_bans::clones_of(cib, resource).next()?;
     let ban = drbd_bans::by_handler(node, resource, clone.id()?);
@@ -70,33 +80,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_peer_that_a_device_has_fenced_is_banned_and_no_ban_is_replaced() {
-        let text = "<cib><configuration><resources><clone id='c'><nvpair name='drbd_resource' value='r0'/></clone></resources></configuration><status/></cib>";
-        for (device, standing, is_banned) in [
+    fn only_a_device_rules_out_a_peer_that_is_no_member() {
+        for (device, standing, is_fenced) in [
             ("bmc", Standing::Fenced, true),
             (OPERATOR, Standing::Fenced, false),
             ("bmc", Standing::Lost, false),
         ] {
-            let mut cib = crm_core::cib::parse(text).unwrap();
+            let mut cib = crm_core::cib::parse("<cib><status/></cib>").unwrap();
             let mut status = StatusMut::new(&mut cib);
-            [Standing::Member, standing]
-                .into_iter()
-                .for_each(|it| status.set_standing(2u32, "n2", it));
-            status.record_fencing(Attempt {
-                target: "n2",
-                device,
-                state: State::Successful,
-                ..Attempt::default()
-            });
-            let ban = constraint(&cib, "r0", "n1", "n2");
-            assert_eq!(
-                ban.as_ref().and_then(Element::id),
-                is_banned.then_some("drbd-fence-by-handler-r0-c")
-            );
-            if let Some(ban) = ban {
-                cib.child_or_insert("configuration").push(ban);
-                assert_eq!(constraint(&cib, "r0", "n1", "n2"), None);
-            }
+            status.set_standing(2u32, "n2", Standing::Member);
+            status.set_standing(2u32, "n2", standing);
+            let state = State::Successful;
+            status.record_fencing(Attempt { target: "n2", device, state, ..Attempt::default() });
+
+            assert_eq!(fenced_by_devices(&cib).any(|name| name == "n2"), is_fenced);
         }
+    }
+
+    #[test]
+    fn no_ban_is_replaced() {
+        let text = "<cib><configuration><resources><clone id='c'><nvpair name='drbd_resource' value='r0'/></clone></resources></configuration><status/></cib>";
+        let mut cib = crm_core::cib::parse(text).unwrap();
+        assert_eq!(constraint(&cib, "r1", "n1"), None);
+
+        let ban = constraint(&cib, "r0", "n1").unwrap();
+        assert_eq!(ban.id(), Some("drbd-fence-by-handler-r0-c"));
+
+        cib.child_or_insert("configuration").push(ban);
+        assert_eq!(constraint(&cib, "r0", "n2"), None);
     }
 }

@@ -12,6 +12,9 @@ pub const HEADER: &str = "# Created by the wizard mysql-drbd. Keep this file equ
 const RATES: &str = "c-plan-ahead 0; c-min-rate 0; resync-rate 50M;";
 /// `drbdadm verify` needs an algorithm. DRBD itself depends on this one, so the kernel has it.
 const NET: &str = "protocol C; verify-alg crc32c;";
+/// DRBD gives up a silent peer after 3 s instead of 10.5 s, and tolerates a pause of 2 s instead of 0.5 s. Without the
+/// last option, each connection would wait for a whole `ping-timeout`.
+const PINGS: &str = "ping-int 1; ping-timeout 20; socket-check-timeout 5;";
 
 /// The fast path of DRBD 8.4's `fence-peer` handler. Exit status 7 reports to DRBD that the peer is fenced.
 const SHORTCUT: &str = "crm drbd-ban-peer && exit 7";
@@ -23,19 +26,25 @@ pub fn file(name: &str, minor: u32, hosts: &[Host], drbd: &DrbdFacts) -> String 
     // The setup has checked with `require_handlers` that the directory is known.
     let handlers = drbd.handlers.as_deref().unwrap_or_default();
 
+    // The administrator's own timeouts stay in force.
+    let common = drbd.common.iter().flat_map(|text| text.lines());
+    let has_timeouts =
+        common.filter_map(|line| line.split('#').next()).any(|line| line.contains("ping-"));
+    let net = if has_timeouts { NET.into() } else { format!("{NET} {PINGS}") };
+
     let mut lines = vec![format!("device /dev/drbd{minor}; meta-disk internal;")];
     if drbd.version < 9 {
-        lines.extend(drbd8_statements(hosts, handlers));
+        lines.extend(drbd8_statements(hosts, &net, handlers));
     } else {
-        lines.extend(drbd9_statements(hosts, handlers));
+        lines.extend(drbd9_statements(hosts, &net, handlers));
     }
     format!("{HEADER}\nresource {name} {{\n    {}\n}}\n", lines.join("\n    "))
 }
 
 /// `handlers` is the directory of the fence handlers.
-fn drbd8_statements(hosts: &[Host], handlers: &str) -> Vec<String> {
+fn drbd8_statements(hosts: &[Host], net: &str, handlers: &str) -> Vec<String> {
     let mut lines = vec![
-        format!("net {{ {NET} }}"),
+        format!("net {{ {net} }}"),
         format!("disk {{ fencing resource-and-stonith; {RATES} }}"),
         format!(
             r#"handlers {{ fence-peer "{SHORTCUT}; {handlers}/crm-fence-peer.sh"; after-resync-target "{handlers}/crm-unfence-peer.sh"; }}"#
@@ -49,15 +58,15 @@ fn drbd8_statements(hosts: &[Host], handlers: &str) -> Vec<String> {
 }
 
 /// `handlers` is the directory of the fence handlers.
-fn drbd9_statements(hosts: &[Host], handlers: &str) -> Vec<String> {
+fn drbd9_statements(hosts: &[Host], net: &str, handlers: &str) -> Vec<String> {
     let mut lines = Vec::new();
     if hosts.len() > 2 {
         // A copy that misses writes has no quorum, so no fence handler has to ban it with a constraint.
         lines.push("options { auto-promote no; quorum majority; on-no-quorum io-error; }".into());
-        lines.push(format!("net {{ {NET} }}"));
+        lines.push(format!("net {{ {net} }}"));
     } else {
         lines.push("options { auto-promote no; }".into());
-        lines.push(format!("net {{ {NET} fencing resource-and-stonith; }}"));
+        lines.push(format!("net {{ {net} fencing resource-and-stonith; }}"));
         lines.push(format!(r#"handlers {{ fence-peer "{handlers}/crm-fence-peer.9.sh"; unfence-peer "{handlers}/crm-unfence-peer.9.sh"; }}"#));
     }
     lines.push(format!("disk {{ {RATES} }}"));
@@ -155,6 +164,14 @@ pub fn require_handlers(node: &str, host: &HostFacts, drbd: &DrbdFacts) -> Resul
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_timeouts_are_left_to_an_administrator_who_has_set_one() {
+        for (common, has_ours) in [("net {\n# ping-int\n}", true), ("net { ping-int 5; }", false)] {
+            let drbd = DrbdFacts { common: Some(common.into()), ..DrbdFacts::default() };
+            assert_eq!(file("r0", 0, &[], &drbd).contains(PINGS), has_ours, "{common}");
+        }
+    }
 
     #[test]
     fn a_replaced_host_leaves_the_rest_of_the_file() {

@@ -1,3 +1,5 @@
-//! MariaDB or MySQL with its own replication. Its setup needs no host task, and is a plain wizard.
+//! Replicated MariaDB and MySQL: the setup, its host tasks, and the repair of a replica.
 
 pub mod reseed;
+pub(crate) mod setup;
+pub(crate) mod tasks;

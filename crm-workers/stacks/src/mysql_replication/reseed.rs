@@ -31,8 +31,17 @@ struct Replica {
     node: String,
 }
 
-/// Replaces the data of `resource` on `node` after a confirmation, and waits until that instance can be promoted.
-pub fn reseed(dialog: &mut dyn Dialog, resource: &str, node: &str) -> Outcome {
+/// Whether the administrator has agreed that a replica's data is replaced.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Consent {
+    /// It was part of a plan.
+    Given,
+    /// It has to be asked for.
+    Needed,
+}
+
+/// Replaces the data of `resource` on `node`, and waits until that instance can be promoted.
+pub fn reseed(dialog: &mut dyn Dialog, resource: &str, node: &str, consent: Consent) -> Outcome {
     if !dialog.access().is_live() {
         return Err(AccessError::NeedsCluster("a reseed").into());
     }
@@ -43,7 +52,7 @@ pub fn reseed(dialog: &mut dyn Dialog, resource: &str, node: &str) -> Outcome {
     // A reseed that is under way is only followed.
     let is_under_way = replica.state(dialog)?.is_some_and(|state| state.activity().is_some());
     if !is_under_way {
-        replica.request(dialog, &cib, &view)?;
+        replica.request(dialog, &cib, &view, consent)?;
     }
 
     let old_files = replica.follow_copy(dialog)?;
@@ -128,7 +137,13 @@ impl Replica {
 
     /// Checks that a reseed is possible, asks for confirmation, and requests it. The agent repeats the checks,
     /// because the user may take long to answer.
-    fn request(&self, dialog: &mut dyn Dialog, cib: &Element, view: &Overview) -> Outcome {
+    fn request(
+        &self,
+        dialog: &mut dyn Dialog,
+        cib: &Element,
+        view: &Overview,
+        consent: Consent,
+    ) -> Outcome {
         let Self { primitive, node, .. } = self;
         let property = format!("{primitive}-primary");
         let recorded_primary = Properties::in_force(cib).text(&property);
@@ -145,11 +160,13 @@ impl Replica {
             .map_err(|reason| format!("{primitive} is not reseeded: {reason}"))?;
         let is_running = self.instance_state(view, node) == Some(InstanceState::Unpromoted);
 
-        self.warn_of_loss(dialog, &primary)?;
-        let question =
-            format!("Replace the data of {primitive} on {node} with a copy from {primary}");
-        if !dialog.ask(&question) {
-            return Err("reseed: not done without a confirmation (-F or -y)".into());
+        if consent == Consent::Needed {
+            self.warn_of_loss(dialog, &primary)?;
+            let question =
+                format!("Replace the data of {primitive} on {node} with a copy from {primary}");
+            if !dialog.ask(&question) {
+                return Err("reseed: not done without a confirmation (-F or -y)".into());
+            }
         }
 
         self.set_state(dialog, Some(State::Requested(primary)))?;

@@ -3,6 +3,7 @@
 //! The parameter `forward` selects direct routing (`gate`), a tunnel (`ipip`), or NAT (`masq`).
 
 mod nat;
+pub mod real_servers;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -87,7 +88,7 @@ fn decide(
     service: SocketAddr,
     warnings: &mut Vec<String>,
 ) -> Result<Plan, String> {
-    let servers = real_servers(request)?;
+    let servers = real_servers::resolve(request)?;
     let forward = request.text("forward").to_owned();
     let is_nat = forward == "masq";
     if service.is_ipv6() && forward != "gate" {
@@ -134,15 +135,20 @@ fn decide(
         request.text("real")
     ));
 
+    let id = request.text("id");
     let commands = if is_nat {
-        nat::routes(request, hosts, &servers, &mut plan.doubt)?
+        let router = nat::router(request, hosts, &servers, &mut plan.doubt)?;
+        router.map_or(Vec::new(), |router| real_servers::routing_commands(id, router))
     } else {
-        direct_reply_commands(service.ip(), &forward)
+        real_servers::direct_reply_commands(id, service.ip(), &forward)
     };
     if let Some(doubt) = &plan.doubt {
         warnings.push(doubt.clone());
     }
-    plan.remarks.push("Each real server needs the following, also after a reboot:".into());
+    if !commands.is_empty() {
+        plan.remarks
+            .push("Run the following on each real server. It lasts through a reboot:".into());
+    }
     plan.remarks.extend(commands.into_iter().map(|line| format!("    {line}")));
     Ok(plan)
 }
@@ -197,51 +203,6 @@ fn unused_parameters(request: &Request, service: SocketAddr) -> Result<Vec<Strin
     Ok(config.unused_parameters)
 }
 
-/// The addresses in the parameter `real`.
-fn real_servers(request: &Request) -> Result<Vec<IpAddr>, String> {
-    let mut servers = Vec::new();
-    for word in request.text("real").split_whitespace() {
-        let Some(ip) = parse_real_server(word) else {
-            return Err(format!(
-                "real: expected ADDRESS[:PORT][*WEIGHT], separated by blanks, not '{word}'"
-            ));
-        };
-        servers.push(ip);
-    }
-    Ok(servers)
-}
-
-/// The address in `ADDRESS[:PORT][*WEIGHT]`. `None` if any part is invalid.
-fn parse_real_server(word: &str) -> Option<IpAddr> {
-    let (address, weight) = word.split_once('*').unwrap_or((word, "1"));
-    if weight.parse::<u16>().is_err() {
-        return None;
-    }
-
-    match address.parse::<IpAddr>() {
-        Ok(ip) => Some(ip),
-        Err(_) => address.parse::<SocketAddr>().ok().map(|socket| socket.ip()),
-    }
-}
-
-/// The commands for a real server that replies to the clients directly, without NAT.
-fn direct_reply_commands(ip: IpAddr, forward: &str) -> Vec<String> {
-    if ip.is_ipv6() {
-        return vec![format!("ip addr add {ip}/128 dev lo")];
-    }
-
-    let suppress_arp =
-        "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2".into();
-    match forward {
-        "ipip" => vec![
-            suppress_arp,
-            format!("modprobe ipip; ip link set tunl0 up; ip addr add {ip}/32 dev tunl0"),
-            "sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.tunl0.rp_filter=0".into(),
-        ],
-        _ => vec![suppress_arp, format!("ip addr add {ip}/32 dev lo")],
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use crm_api::task::host::Address;
@@ -276,13 +237,19 @@ mod tests {
     #[test]
     fn nat_prints_only_routes_that_a_real_server_can_use() {
         let near = planned("forward=masq real=192.0.2.21").unwrap();
-        assert!(near.contains("default via 192.0.2.100\nwarnings: []"), "{near}");
+        assert!(
+            near.contains("default via 192.0.2.100'") && near.contains("warnings: []"),
+            "{near}"
+        );
 
         let far = planned("forward=masq real=10.1.0.21").unwrap();
         assert!(!far.contains("default via") && far.contains("gateway=ADDRESS"), "{far}");
 
         let routed = planned("forward=masq real=10.1.0.21 gateway=10.1.0.1").unwrap();
-        assert!(routed.contains("default via 10.1.0.1\nwarnings: []"), "{routed}");
+        assert!(
+            routed.contains("default via 10.1.0.1'") && routed.contains("warnings: []"),
+            "{routed}"
+        );
         assert!(routed.contains("ip=10.1.0.1 nic=eth1 restore=true"), "{routed}");
     }
 

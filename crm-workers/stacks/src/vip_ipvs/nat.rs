@@ -86,14 +86,13 @@ pub fn require_unused_gateway(
     Ok(())
 }
 
-/// The commands that set the real servers' route. A server outside its router's network cannot use that route; it
-/// gets a comment instead, and `doubt` is set to the explanation.
-pub fn routes(
+/// The real servers' router, if any of them can use it. For those in another network, `doubt` is set to the explanation.
+pub fn router(
     request: &Request,
     hosts: &[(&str, &HostFacts)],
     servers: &[IpAddr],
     doubt: &mut Option<String>,
-) -> Result<Vec<String>, String> {
+) -> Result<Option<IpAddr>, String> {
     let router = gateway(request)?.unwrap_or(request.parsed("ip")?);
     let far: Vec<String> = servers
         .iter()
@@ -101,21 +100,15 @@ pub fn routes(
         .map(ToString::to_string)
         .collect();
 
-    let mut commands = Vec::new();
-    if far.len() < servers.len() {
-        commands.push(format!("ip route replace default via {router}"));
-    }
+    let is_usable = far.len() < servers.len();
     if !far.is_empty() {
         let far = far.join(", ");
-        commands.push(format!(
-            "# On {far}: a route to the clients through an address that moves with the director."
-        ));
         *doubt = Some(format!(
             "{far} cannot use {router} as a router, because it is in another network. Clients get no replies unless \
              these pass the active director: set gateway=ADDRESS to a free address in the real servers' network"
         ));
     }
-    Ok(commands)
+    Ok(is_usable.then_some(router))
 }
 
 /// Whether one of the directors' networks contains both addresses.

@@ -1,4 +1,4 @@
-//! The tasks that concern a MariaDB or MySQL database on a DRBD device.
+//! The tasks that concern a MariaDB or MySQL database.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +19,39 @@ pub enum DatabaseTask {
     Initialize(Storage),
     /// Copies the local database into it.
     MoveIn(Storage),
+    /// Creates the monitor's account on the running server with this socket, as root.
+    CreateMonitorAccount(String, Account),
+    /// Returns the [`DatabaseFacts`] of the server with this configuration file, or fails if it cannot replicate
+    /// with these nodes.
+    InspectReplica(String, Vec<String>),
+    /// Writes the settings for replication, and creates the account. The server must be stopped.
+    PrepareReplica(Replica),
+}
+
+/// An account on a database server.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Account {
+    /// Its name.
+    pub user: String,
+    /// Its password.
+    pub password: String,
+}
+
+impl std::fmt::Debug for Account {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.user)
+    }
+}
+
+/// What a server needs to take part in a replication.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replica {
+    /// The server's configuration file.
+    pub config: String,
+    /// The names and values of its further options.
+    pub options: Vec<(String, String)>,
+    /// The account of the agent and of replication.
+    pub account: Account,
 }
 
 impl DatabaseTask {
@@ -31,7 +64,16 @@ impl DatabaseTask {
         };
 
         Some(match self {
-            DatabaseTask::Inspect(_) | DatabaseTask::InspectCopy(_) => return None,
+            DatabaseTask::Inspect(_)
+            | DatabaseTask::InspectCopy(_)
+            | DatabaseTask::InspectReplica(..) => return None,
+            DatabaseTask::CreateMonitorAccount(_, account) => {
+                format!("create the database account {}", account.user)
+            }
+            DatabaseTask::PrepareReplica(replica) => format!(
+                "write the server's settings for replication, and create the account {}",
+                replica.account.user
+            ),
             DatabaseTask::Format(storage) => {
                 format!("create the {} file system on {}", storage.fstype, storage.resource)
             }
@@ -87,7 +129,10 @@ pub struct DatabaseFacts {
 pub struct LocalServer {
     /// The options in the configuration file that concern paths and durability, as a command line.
     pub configured: String,
-    /// The same for the local database, including the command line of its server if that runs.
+    /// The program's defaults for the settings that matter for safety, as a command line.
+    #[serde(default)]
+    pub defaults: String,
+    /// The options of the local database, including the command line of its server if that runs.
     pub in_use: String,
     /// The local data directory.
     pub directory: String,

@@ -21,6 +21,9 @@ pub enum HostTask {
     },
     /// Returns whether a host accepts or refuses a connection to this address.
     IsAnswered(SocketAddr),
+    /// Returns the number of connections to these real servers, each `ADDRESS[:PORT]`, or null if no director is
+    /// active on this machine.
+    CountConnections(Vec<String>),
     /// Removes all signatures from a block device that is not in use, and overwrites its beginning and its end.
     EraseDisk(String),
     /// Keeps these units from starting at boot.
@@ -37,6 +40,7 @@ impl HostTask {
             HostTask::Inspect(_)
             | HostTask::InspectDisk(_)
             | HostTask::InspectMachine { .. }
+            | HostTask::CountConnections(_)
             | HostTask::IsAnswered(_) => {
                 return None;
             }

@@ -19,7 +19,7 @@ pub enum Task {
     Host(host::HostTask),
     /// It concerns the DRBD resource with this name.
     Drbd(String, drbd::DrbdTask),
-    /// It concerns a database on a DRBD device.
+    /// It concerns a database.
     Database(database::DatabaseTask),
 }
 

@@ -4,7 +4,8 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::config::{self, names::Names};
+use crate::config;
+use crate::config::names::{Names, split_port};
 use crate::director::Selector;
 use crate::kernel::Kernel;
 use crate::run::control::{self, Answer, PLACE, Report, Request};
@@ -18,6 +19,7 @@ pub mod view;
 pub const USAGE: &str = "\
 Usage: crm lvs [--json]              show services, real servers, connections and failed checks
        crm lvs out SERVER[:PORT]...  drain real servers: they get no new connections
+           --wait                    ... and wait until their connections have ended
        crm lvs in SERVER[:PORT]...   put them back into service
        crm lvs check FILE            show how an ldirectord.cf or keepalived.conf is understood
            --host NAME               ... on that host (keepalived's @ lines)
@@ -41,6 +43,8 @@ pub enum Command<'a> {
         servers: &'a [&'a str],
         /// False puts them back.
         out: bool,
+        /// The caller is to wait until their connections have ended.
+        waits: bool,
     },
     /// Explains a configuration file.
     Check(CheckOptions<'a>),
@@ -58,8 +62,12 @@ impl<'a> Command<'a> {
         Some(match words {
             ["help"] | [.., "--help" | "-h"] => Self::Help,
             [] | ["status"] => Self::Status,
-            ["out", servers @ ..] if !servers.is_empty() => Self::Drain { servers, out: true },
-            ["in", servers @ ..] if !servers.is_empty() => Self::Drain { servers, out: false },
+            ["out", "--wait", servers @ ..] | ["out", servers @ .., "--wait"] => {
+                (!servers.is_empty()).then_some(Self::Drain { servers, out: true, waits: true })?
+            }
+            [verb @ ("out" | "in"), servers @ ..] if !servers.is_empty() => {
+                Self::Drain { servers, out: *verb == "out", waits: false }
+            }
             ["check", rest @ ..] => Self::Check(CheckOptions::read(rest)?),
             ["save"] => Self::Save,
             ["restore", file] => Self::Restore(Path::new(*file)),
@@ -78,7 +86,7 @@ impl<'a> Command<'a> {
         match self {
             Self::Help => Ok(format!("{USAGE}\n")),
             Self::Status => Ok(look()?.to_string()),
-            Self::Drain { servers, out } => out::change(&selectors(servers)?, *out),
+            Self::Drain { servers, out, .. } => out::change(&selectors(servers)?, *out),
             Self::Check(options) => check(options),
             Self::Save => save(),
             Self::Restore(file) => restore(file),
@@ -143,8 +151,29 @@ fn text(error: std::io::Error) -> String {
     }
 }
 
-fn selectors(words: &[&str]) -> Result<Vec<Selector>, String> {
-    words.iter().map(|word| word.parse()).collect()
+/// Each word is an address or a host name, with or without a port.
+///
+/// # Errors
+/// A name cannot be resolved.
+pub fn selectors(words: &[impl AsRef<str>]) -> Result<Vec<Selector>, String> {
+    let by_name = |word: &str| {
+        let names = Names::of_this_host();
+        let (host, port) = split_port(word);
+        let port = port.map(|port| names.port(port)).transpose()?;
+        Ok(Selector { ip: names.strict_host(host)?, port })
+    };
+    words.iter().map(AsRef::as_ref).map(|word| word.parse().or_else(|_| by_name(word))).collect()
+}
+
+/// The open connections to these real servers. None unless an active director of this node has one of them.
+///
+/// # Errors
+/// A director or the kernel does not answer.
+pub fn count_connections(servers: &[String]) -> Result<Option<u64>, String> {
+    if !has_director() {
+        return Ok(None);
+    }
+    Ok(look()?.connections_to(&selectors(servers)?))
 }
 
 /// What every director of this node says.

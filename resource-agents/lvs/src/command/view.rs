@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use serde::Serialize;
 
 use crate::config::Coverage;
+use crate::director::Selector;
 use crate::director::report::{ServerReport, State};
 use crate::kernel::{ServerState, ServiceState};
 use crate::run::Role;
@@ -85,6 +86,27 @@ pub struct ServerView {
 }
 
 impl View {
+    /// The open connections to these real servers. None unless an active director has one of them.
+    pub fn connections_to(&self, servers: &[Selector]) -> Option<u64> {
+        let is_distributed = |service: &&ServiceView| {
+            let mut active = self.directors.iter().filter(|director| director.role != Role::Backup);
+            active.any(|director| Some(&director.name) == service.director.as_ref())
+        };
+
+        let mut total = None;
+        for service in self.services.iter().filter(is_distributed) {
+            for real in &service.servers {
+                if servers.iter().any(|server| server.matches(real.server)) {
+                    // The kernel counts an exchange by UDP as inactive until it expires.
+                    let is_udp = service.service.starts_with("udp");
+                    let open = if is_udp { real.inactive } else { real.active };
+                    *total.get_or_insert(0) += u64::from(open);
+                }
+            }
+        }
+        total
+    }
+
     /// Puts both together.
     pub fn new(reports: &[Report], kernel: &[ServiceState]) -> Self {
         let mut services: BTreeMap<String, ServiceView> = BTreeMap::new();

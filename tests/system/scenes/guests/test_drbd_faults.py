@@ -2,6 +2,7 @@
 
 import pytest
 from lab import GUEST_DEADLINE, GuestLab
+from lab.guide import commands
 from services.drbd_shop import DISK, WIZARD, Shop
 from services.stacks import BANNED, SCORE, Drbd
 from services.steps import expect
@@ -37,6 +38,59 @@ def set_up(lab: GuestLab) -> Shop:
 def shop(shared):
     with shared.scene(set_up, check=Shop.roles) as shop:
         yield shop
+
+
+def test_monitor_account(shop: Shop) -> None:
+    active, _ = shop.roles()
+    active.run("crm configure show db | grep test_user=crm_monitor")
+    password = active.run("crm resource secret db show test_passwd")
+    grants = active.run(f"mariadb -u crm_monitor -p{password} -Ne 'show grants'")
+    assert grants.startswith("GRANT PROCESS ON *.* TO")
+    assert password not in active.run("cibadmin -Q; journalctl")
+
+
+def test_standby_with_a_shell_in_the_volume(shop: Shop) -> None:
+    """The shell is hung up instead of being waited for, and the promotion needs no fence handler."""
+    active, standby = shop.roles()
+    active.write("/run/shell", "cd /srv/mysql/data; trap '' TERM; trap 'touch /run/hung-up; exit' HUP; touch /run/opened; read line")
+    active.run("(sleep infinity | script -qc 'exec bash /run/shell' /dev/null) < /dev/null > /dev/null 2>&1 &")
+    active.wait_for("test -e /run/opened")
+    standby.run("dmesg --clear")
+
+    active.run("crm -w node standby; test -e /run/hung-up")
+    standby.run("! dmesg | grep fence-peer")
+    active.run("crm node online")
+    assert shop.roles()[0] == standby
+
+
+def test_volume_fills_up(shop: Shop) -> None:
+    active, _ = shop.roles()
+    active.run("fallocate -l $(($(df --output=avail /srv/mysql | tail -n 1) - 5000))K /srv/mysql/ballast")
+    active.wait_for("! crm cluster health && crm status | grep disk-low")
+    active.run("rm /srv/mysql/ballast")
+
+
+def test_damaged_file_system(shop: Shop) -> None:
+    active, _ = shop.roles()
+    active.run("echo test > /sys/fs/ext4/drbd0/trigger_fs_error")
+    active.wait_for("crm status | grep 'db-fs.*read-only'")
+    active.wait_for("crm --json cluster health | grep fsck-needed", GUEST_DEADLINE)
+
+    shop.stack.settle()
+    active = shop.stack.active()
+    for command in commands(Drbd.page, "Check the file system", {}):
+        active.run(command.text)
+    active.run("crm resource cleanup")
+
+
+def test_lost_link_needs_no_script(shop: Shop) -> None:
+    active, standby = shop.roles()
+    shop.lab.cut_replication(standby)
+    shop.insert(active, "without-link")
+
+    active.run("crm history log | grep 'crm drbd-ban-peer'; dmesg | grep 'fence-peer helper returned 7'")
+    standby.run(BANNED)
+    shop.lab.restore_replication(standby)
 
 
 def test_lost_definition(shop: Shop) -> None:

@@ -10,8 +10,8 @@ from services.steps import locate, lose_power, peer, wait_for_output
 FOLLOWED_BY = {
     "cluster-fs.md": ["test_cluster_fs.py"],
     "lvs.md": ["test_lvs_guide.py", "test_directors.py"],
-    "mysql-drbd.md": ["test_drbd_guide.py", "test_drbd_wizard.py", "../../services/stacks.py"],
-    "mysql-replication.md": ["test_guide_pages.py"],
+    "mysql-drbd.md": ["test_drbd_guide.py", "test_drbd_wizard.py", "test_drbd_faults.py", "../../services/stacks.py"],
+    "mysql-replication.md": ["test_guide_pages.py", "../hosts/test_replication_wizard.py"],
 }
 
 

@@ -117,6 +117,23 @@ def test_a_killed_director_is_restarted(stack: Ipvs) -> None:
     require_distribution(stack, BY_WEIGHT)
 
 
+def test_a_drain_waits_for_an_open_connection(stack: Ipvs) -> None:
+    standby = peer(stack.active())
+
+    with closing(HTTPConnection(stack.address, timeout=GUEST_DEADLINE)) as connection:
+        stack.lab.inside(connection.connect)
+        server = get(connection).decode().strip()
+        standby.run(f"echo {GuestLab.network}.2{server[-1]} {server} >> /etc/hosts")
+
+        standby.run(f"(crm lvs out {server} --wait; echo status $?) > /run/drain 2>&1 < /dev/null &")
+        standby.wait_for("grep 'waiting for the open connections' /run/drain")
+        assert get(connection).decode().strip() == server
+        standby.run("! grep status /run/drain")
+
+    standby.wait_for("grep 'status 0' /run/drain")
+    standby.run(f"crm -w lvs in {server}")
+
+
 def test_direct_routing(stack: Ipvs) -> None:
     assert not replies_pass_the_director(stack)
     stack.follow("Try it")

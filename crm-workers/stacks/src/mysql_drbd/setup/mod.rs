@@ -28,9 +28,9 @@ use self::decide::Node;
 use self::store::Store;
 use super::layout;
 use crate::dispatch;
-use crate::plan::Plan;
+use crate::plan::{Plan, Sequel};
 use crate::request::{Request, require_available};
-use crate::{address, wait};
+use crate::{account, address, wait};
 
 const MYSQL_PORT: u16 = 3306;
 
@@ -52,7 +52,12 @@ pub fn plan(dialog: &mut dyn Dialog, mut request: Request) -> Result<(Plan, Expa
 
     dialog.note(format!("checking {}", drbd_nodes.join(", ")));
     let nodes = examine(dialog, &request, &drbd_nodes, &stores)?;
-    let plan = decide::plan(&mut request, &nodes, jiff::Timestamp::now().as_second())?;
+    let mut plan = decide::plan(&mut request, &nodes, jiff::Timestamp::now().as_second())?;
+    plan.remarks.push(format!(
+        "The monitor gets the database account {}, whose password is stored as a secret.",
+        account::MONITOR
+    ));
+    plan.sequel = Some(Sequel::MonitorAccount { server: request.text("id").into() });
     address::require_unused(dialog, &request, (&nodes[0].name, &nodes[0].host), MYSQL_PORT)?;
 
     let mut expanded = request.expand()?;
@@ -119,20 +124,31 @@ pub fn differences(
 
 /// Checks that the cluster has fencing, and manages neither this DRBD resource nor a MySQL server yet.
 fn require_cluster(assessment: &Assessment, drbd_resource: &str) -> Result<(), String> {
-    let resources = &assessment.cluster.resources;
-
-    let can_fence = resources.iter().any(|resource| &*resource.agent.class == "stonith")
-        || !assessment.problems.iter().any(|problem| problem.code == Code::NoFenceDevice);
-    if !Properties::in_force(&assessment.cib).is_fencing_enabled() || !can_fence {
-        return Err("DRBD needs fencing, or a split brain loses data: define a fence device, set stonith-enabled=true, and run 'crm cluster fence-test'".into());
-    }
+    require_fencing(assessment)?;
 
     let manager =
         assessment.replicated.iter().find(|data| data.drbd.as_deref() == Some(drbd_resource));
     if let Some(manager) = manager {
         return Err(format!("{} manages the DRBD resource {drbd_resource} already", manager.id));
     }
+    require_no_server(assessment)
+}
 
+/// Checks that the cluster can fence its nodes.
+pub fn require_fencing(assessment: &Assessment) -> Result<(), String> {
+    let resources = &assessment.cluster.resources;
+
+    let can_fence = resources.iter().any(|resource| &*resource.agent.class == "stonith")
+        || !assessment.problems.iter().any(|problem| problem.code == Code::NoFenceDevice);
+    if !Properties::in_force(&assessment.cib).is_fencing_enabled() || !can_fence {
+        return Err("a database needs fencing, or a split brain loses data; 'crm script show fencing' describes the wizard for it".into());
+    }
+    Ok(())
+}
+
+/// Checks that the cluster manages no MySQL server yet.
+pub fn require_no_server(assessment: &Assessment) -> Result<(), String> {
+    let resources = &assessment.cluster.resources;
     let server =
         resources.iter().find(|resource| !resource.orphan && is_mysql_server(&resource.agent));
     if let Some(server) = server {

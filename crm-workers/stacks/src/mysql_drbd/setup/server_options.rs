@@ -9,6 +9,7 @@ use std::path::Path;
 use crm_api::task::database::DATA;
 use resource_agents::mysql::options::Options;
 use resource_agents::mysql::places::{self, Content, Place};
+use resource_agents::mysql::settings::{self, Harm, Settings};
 
 use super::data::Origin;
 use super::store::{Store, Stores};
@@ -54,13 +55,19 @@ pub fn choose(
         }
     }
 
-    // A crash recovery rolls back what the binary log lacks, and MariaDB does not flush that log by default.
-    if has_binary_log(&chosen, reference) && chosen.value("sync-binlog").is_none() {
-        request.append("options", "--sync-binlog=1");
+    // This includes a binary log that is enabled only later.
+    for setting in settings::flushing() {
+        let name = setting.option_name();
+        let default = Options(reference.database.server.defaults.clone());
+        if chosen.value(&name).is_none() && default.value(&name) != Some(setting.safe) {
+            request.append("options", &setting.safe_option());
+        }
     }
     for (node, store) in stores {
-        if let Some(warning) = durability_warning(node, &effective(request, store), store) {
-            remarks.push(warning);
+        let defaults = Options(store.database.server.defaults.clone());
+        let settings = Settings::of(&defaults.then(&effective(request, store).0));
+        if let Some(found) = settings.unsafe_value(Harm::LostCommits) {
+            remarks.push(format!("WARNING: the server of {node} has {found}; set it to 1."));
         }
     }
 
@@ -179,26 +186,4 @@ fn refusal(node: &str, place: &Place<'_>, reason: &str) -> String {
     format!(
         "{node}: the server's option {place} {reason}. Remove it on all nodes; if its files are not in the data directory, first stop the server and move them there"
     )
-}
-
-fn has_binary_log(options: &Options, store: &Store) -> bool {
-    let is_on_by_default = !store.database.is_mariadb;
-    !options.is_negated("log-bin") && (is_on_by_default || options.value("log-bin").is_some())
-}
-
-/// A warning if the administrator has chosen not to flush every commit.
-fn durability_warning(node: &str, options: &Options, store: &Store) -> Option<String> {
-    let setting = if let Some(value @ ("0" | "2")) = options.value("innodb-flush-log-at-trx-commit")
-    {
-        format!("innodb_flush_log_at_trx_commit={value}")
-    } else if let Some(value) = options.value("sync-binlog")
-        && value != "1"
-        && has_binary_log(options, store)
-    {
-        format!("sync_binlog={value}")
-    } else {
-        return None;
-    };
-
-    Some(format!("With {setting}, a power loss of {node} can LOSE acknowledged rows; set it to 1."))
 }

@@ -17,6 +17,8 @@ fn node(number: u8) -> Node {
         ..Store::default()
     });
     store(&mut node).database.server.directory = "/var/lib/mysql".into();
+    store(&mut node).database.server.defaults =
+        "--log-bin=OFF --sync-binlog=0 --innodb-flush-log-at-trx-commit=1".into();
     store(&mut node).database.is_mariadb = true;
     node
 }
@@ -210,9 +212,9 @@ fn files_for_a_recovery_are_relocated_or_refused() {
     };
 
     let plan = planned_for_both("", with("--log-bin=/var/log/mysql/bin.log --socket=/run/s"));
-    assert_words(&plan.unwrap(), &["--log-bin=bin.log --sync-binlog=1", "/run/s"], &["LOSE"]);
+    assert_words(&plan.unwrap(), &["--log-bin=bin.log --sync-binlog=1", "/run/s"], &["can lose"]);
     let plan = planned_for_both("", with("--log-bin=bin --sync-binlog=0"));
-    assert_words(&plan.unwrap(), &["With sync_binlog=0"], &["--sync-binlog", "--log-bin"]);
+    assert_words(&plan.unwrap(), &["n2 has sync_binlog=0"], &["--sync-binlog", "--log-bin"]);
 
     for (values, options, words) in [
         (

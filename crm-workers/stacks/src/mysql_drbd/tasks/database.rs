@@ -1,5 +1,6 @@
 //! Examines this node's database server, and creates or copies a database for the cluster.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -8,17 +9,20 @@ use crm_api::task::database::{DatabaseFacts, DatabaseTask, LocalServer, Storage}
 use nix::unistd::User;
 use resource_agents::mysql::options::Options;
 use resource_agents::mysql::places;
+use resource_agents::mysql::settings::{self, Setting};
 use serde_json::{Value, json};
 
 use super::{data_directory, volume};
+use crate::account;
 use crate::machine::Result;
 use crate::machine::program::{about, find, run};
+use crate::mysql_replication::tasks as replica;
 
 /// The names of the server's program, and of MariaDB's installer, in order of preference.
-const SERVERS: [&str; 2] = ["mariadbd", "mysqld"];
+pub const SERVERS: [&str; 2] = ["mariadbd", "mysqld"];
 const INSTALLERS: [&str; 2] = ["mariadb-install-db", "mysql_install_db"];
-/// The options that a plan depends on, besides those that name a place for data.
-const FURTHER_OPTIONS: [&str; 3] = ["socket", "sync-binlog", "innodb-flush-log-at-trx-commit"];
+/// The options that a plan depends on, besides the safe settings and those that name a place for data.
+const FURTHER_OPTIONS: [&str; 3] = ["socket", "port", "server-id"];
 
 /// Runs a task. Returns the result of a query, or null after a change.
 pub fn perform(task: DatabaseTask) -> Result<Value> {
@@ -28,12 +32,19 @@ pub fn perform(task: DatabaseTask) -> Result<Value> {
         DatabaseTask::Format(storage) => volume::format(&storage)?,
         DatabaseTask::Initialize(storage) => volume::mounted(&storage, initialize)?,
         DatabaseTask::MoveIn(storage) => volume::mounted(&storage, move_in)?,
+        DatabaseTask::CreateMonitorAccount(socket, account) => {
+            account::create_for_monitor(&socket, &account)?;
+        }
+        DatabaseTask::InspectReplica(config, nodes) => {
+            return Ok(json!(replica::inspect(&config, &nodes)?));
+        }
+        DatabaseTask::PrepareReplica(wanted) => replica::prepare(&wanted)?,
     }
     Ok(Value::Null)
 }
 
 /// The first of a program's names under which it is installed.
-fn installed(names: [&'static str; 2]) -> Result<&'static str> {
+pub fn installed(names: [&'static str; 2]) -> Result<&'static str> {
     names.into_iter().find(|name| find(name).is_some()).ok_or_else(|| {
         format!("{} is missing; install the package mariadb-server or mysql-server", names[0])
     })
@@ -57,14 +68,20 @@ fn server_facts() -> Result<DatabaseFacts> {
 
 /// Checks that this node can mount the volume and run the server, and examines its local database.
 fn inspect(Storage { fstype, directory, config, local, .. }: &Storage) -> Result<DatabaseFacts> {
-    let mut facts = server_facts()?;
+    let facts = inspect_server(config, local)?;
     find(&format!("mkfs.{fstype}")).ok_or_else(|| format!("mkfs.{fstype} is not installed"))?;
-    fs::metadata(config).map_err(about(config))?;
     if !data_directory::names(Path::new(directory))?.is_empty() {
         return Err(format!(
             "{directory} is not empty, and the mount would hide its files; choose another one with directory=PATH"
         ));
     }
+    Ok(facts)
+}
+
+/// Examines the installed server and its local database. `local` is a data directory, or empty for the configured one.
+pub fn inspect_server(config: &str, local: &str) -> Result<DatabaseFacts> {
+    let mut facts = server_facts()?;
+    fs::metadata(config).map_err(about(config))?;
 
     let mut server = local_server(config, local)?;
     let data = Path::new(&server.directory);
@@ -109,6 +126,7 @@ fn local_server(config: &str, local: &str) -> Result<LocalServer> {
 
     Ok(LocalServer {
         configured: relevant_options(&configured),
+        defaults: Options::defaults(&program)?.0,
         in_use: relevant_options(&in_use),
         directory: data.display().to_string(),
         is_running: own.is_some(),
@@ -119,7 +137,10 @@ fn local_server(config: &str, local: &str) -> Result<LocalServer> {
 
 /// The options that a plan depends on.
 fn relevant_options(options: &Options) -> String {
-    options.only(places::option_names().chain(FURTHER_OPTIONS)).0
+    let names = places::option_names().chain(FURTHER_OPTIONS).map(String::from);
+    let names: BTreeSet<String> =
+        names.chain(settings::ALL.iter().map(Setting::option_name)).collect();
+    options.only(names.iter()).0
 }
 
 /// A server process on this machine.

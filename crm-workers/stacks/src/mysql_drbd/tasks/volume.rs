@@ -87,8 +87,10 @@ pub(super) fn format(Storage { fstype, resource, .. }: &Storage) -> Result {
         }
 
         // DRBD may turn the discarding of all blocks into writing them.
-        let no_discard = if fstype == "xfs" { "-K" } else { "-Enodiscard" };
-        run(&format!("mkfs.{fstype}"), &["-q", no_discard, device]).map(drop)
+        // Like XFS, ext4 is not to keep writing to a file system that it has found damaged.
+        let options: &[&str] =
+            if fstype == "xfs" { &["-K"] } else { &["-Enodiscard", "-e", "remount-ro"] };
+        run(&format!("mkfs.{fstype}"), &[options, &["-q", device]].concat()).map(drop)
     })
 }
 

@@ -13,8 +13,7 @@ use crm_language::message::Message;
 use crm_lrm::secrets::REFERENCE;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
-use crate::machine::program::feed;
-use crate::mysql_drbd::tasks::database::installed;
+use crate::machine::program::{feed, installed};
 use crate::{dispatch, switchover, wait};
 
 /// The account with which the agent monitors a single server.

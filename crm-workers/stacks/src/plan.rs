@@ -10,7 +10,7 @@ use crm_client::failure::Outcome;
 use crm_client::problems::units::DATABASE_UNITS;
 use crm_language::message::Message;
 
-use crate::{account, dispatch, mysql_replication};
+use crate::{account, dispatch};
 
 const DRBD_UNIT: &str = "drbd.service";
 const DATABASE_SOCKET: &str = "mariadb.socket";
@@ -46,21 +46,6 @@ pub enum Sequel {
         /// Their nodes.
         replicas: Vec<String>,
     },
-}
-
-impl Sequel {
-    /// Carries it out.
-    ///
-    /// # Errors
-    /// The stack does not start, or a step has failed.
-    pub fn run(&self, dialog: &mut dyn Dialog) -> Outcome {
-        match self {
-            Sequel::MonitorAccount { server } => account::provide_for_monitor(dialog, server),
-            Sequel::FirstCopy { server, replicas } => {
-                mysql_replication::setup::copy_to_replicas(dialog, server, replicas)
-            }
-        }
-    }
 }
 
 /// A task, and the nodes that run it at the same time.

@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use crm_api::task::Task;
 use crm_api::task::drbd::{DrbdFacts, DrbdTask};
 use crm_client::dialog::Dialog;
-use crm_client::failure::Failure;
+use crm_client::failure::{Failure, Outcome};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_language::wizard::{self, Expanded, Wizard};
 
-use crate::plan::Plan;
+use crate::plan::{Plan, Sequel};
 use crate::request::Request;
-use crate::{dispatch, existing, mysql_drbd, mysql_replication, vip_ipvs};
+use crate::{account, dispatch, existing, mysql_drbd, mysql_replication, vip_ipvs};
 
 /// Examines the nodes, and returns the plan for them and the stack's configuration.
 type Planner = fn(&mut dyn Dialog, Request) -> Result<(Plan, Expanded), Failure>;
@@ -130,6 +130,21 @@ impl Stack {
             }
         };
         Ok(Setup { resources: [address, promotable], work })
+    }
+}
+
+impl Sequel {
+    /// Carries it out.
+    ///
+    /// # Errors
+    /// The stack does not start, or a step has failed.
+    pub fn run(&self, dialog: &mut dyn Dialog) -> Outcome {
+        match self {
+            Sequel::MonitorAccount { server } => account::provide_for_monitor(dialog, server),
+            Sequel::FirstCopy { server, replicas } => {
+                mysql_replication::setup::copy_to_replicas(dialog, server, replicas)
+            }
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use crm_core::cib::Element;
 use crm_tests::harness::Test;
 use crm_tests::skip;
 use libtest_mimic::Failed;
@@ -55,6 +56,18 @@ fn succeeded(output: Output) -> Result<Vec<u8>, Failed> {
     }
 }
 
+/// The clones of the stand-ins for routers and their checks. The originals are no services, so `assess` omits them.
+fn electors(cib: &str) -> Result<Vec<String>, Failed> {
+    let is_elector = |element: &Element| {
+        element.attr("provider") == Some("lab-crm")
+            && matches!(element.attr("type"), Some("vrrp" | "check"))
+    };
+
+    let cib = crm_core::cib::parse(cib)?;
+    let clones = cib.descendants().filter(|element| element.children().any(is_elector));
+    Ok(clones.filter_map(Element::id).map(String::from).collect())
+}
+
 fn rehearse(set: &Path) -> Result<(), Failed> {
     let directory = tempfile::tempdir()?;
     let crm = |words: &[&str]| {
@@ -77,6 +90,7 @@ fn rehearse(set: &Path) -> Result<(), Failed> {
     let conf = fs::read_to_string(directory.path().join("cluster.conf"))?;
     let nodes = conf.matches("ring0_addr").count().to_string();
     let cib = succeeded(crm(&["lab", "load", ".", "--dry-run", "--nodes", &nodes]).output()?)?;
+    let electors = electors(&String::from_utf8_lossy(&cib))?;
     fs::write(directory.path().join("lab.xml"), cib)?;
     let services = |file: &str| -> Result<Vec<String>, Failed> {
         let output = crm(&["--json", "assess", "--cib", file]).output()?;
@@ -87,8 +101,10 @@ fn rehearse(set: &Path) -> Result<(), Failed> {
             return Err(format!("{file}: {warnings}").into());
         }
         let place = |it: &Value| format!("{} on {}", it["service"], it["nodes"]);
-        let mut all: Vec<_> =
-            report["services"].as_array().ok_or("no report")?.iter().map(place).collect();
+        let listed = report["services"].as_array().ok_or("no report")?.iter();
+        let is_service =
+            |it: &&Value| file == "." || !electors.iter().any(|id| it["service"] == **id);
+        let mut all: Vec<_> = listed.filter(is_service).map(place).collect();
         all.sort();
         Ok(all)
     };

@@ -18,6 +18,13 @@ pub fn find(name: &str) -> Option<PathBuf> {
     PATH.split(':').map(|directory| Path::new(directory).join(name)).find(|path| path.is_file())
 }
 
+/// The first of a database program's names under which it is installed.
+pub fn installed(names: [&'static str; 2]) -> Result<&'static str> {
+    names.into_iter().find(|name| find(name).is_some()).ok_or_else(|| {
+        format!("{} is missing; install the package mariadb-server or mysql-server", names[0])
+    })
+}
+
 /// Runs a program in the C locale, and returns its trimmed standard output. An error quotes the program's output.
 pub fn run(name: &str, arguments: &[&str]) -> Result<String> {
     run_on(name, arguments, Stdio::null())

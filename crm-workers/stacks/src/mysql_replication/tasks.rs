@@ -8,8 +8,8 @@ use resource_agents::mysql::options::Options;
 
 use crate::account;
 use crate::machine::Result;
-use crate::machine::program::{about, find};
-use crate::mysql_drbd::tasks::database::{SERVERS, inspect_server, installed};
+use crate::machine::program::{about, find, installed};
+use crate::mysql_drbd::tasks::database::{SERVERS, inspect_server};
 use crate::mysql_drbd::tasks::drbd::host_name;
 
 /// The directories whose files the configuration includes, on Debian and on other distributions.

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::{data_directory, volume};
 use crate::account;
 use crate::machine::Result;
-use crate::machine::program::{about, find, run};
+use crate::machine::program::{about, find, installed, run};
 use crate::mysql_replication::tasks as replica;
 
 /// The names of the server's program, and of MariaDB's installer, in order of preference.
@@ -41,13 +41,6 @@ pub fn perform(task: DatabaseTask) -> Result<Value> {
         DatabaseTask::PrepareReplica(wanted) => replica::prepare(&wanted)?,
     }
     Ok(Value::Null)
-}
-
-/// The first of a program's names under which it is installed.
-pub fn installed(names: [&'static str; 2]) -> Result<&'static str> {
-    names.into_iter().find(|name| find(name).is_some()).ok_or_else(|| {
-        format!("{} is missing; install the package mariadb-server or mysql-server", names[0])
-    })
 }
 
 /// The facts about the installed server program and its user. Those about the local data have their defaults.

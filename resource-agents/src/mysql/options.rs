@@ -32,9 +32,14 @@ impl Options {
     /// # Errors
     /// It has not printed them.
     pub fn defaults(server: &Path) -> Result<Options, String> {
-        let help = Options::ask(server, &["--no-defaults", NO_DATA, "--verbose", "--help"])?;
+        Options::ask(server, &Options::HELP).map(|help| Options::defaults_in(&help))
+    }
 
-        // The help ends with a table of names and values.
+    /// The arguments with which a server prints its help.
+    pub const HELP: [&str; 4] = ["--no-defaults", NO_DATA, "--verbose", "--help"];
+
+    /// The same defaults, from the table of names and values at the end of that help.
+    pub fn defaults_in(help: &str) -> Options {
         let mut words = Vec::new();
         for (name, value) in help.lines().filter_map(|line| line.split_once(' ')) {
             if settings::ALL.iter().any(|setting| setting.option_name() == name) {
@@ -42,7 +47,7 @@ impl Options {
                 words.push(format!("--{name}={value}"));
             }
         }
-        Ok(Options(words.join(" ")))
+        Options(words.join(" "))
     }
 
     /// Runs a server program with arguments that make it print something and exit.

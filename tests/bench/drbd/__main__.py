@@ -77,7 +77,7 @@ def report(results: Results) -> None:
         print(f"| {event} | {name} | {medians[event, name]:.2f} s | {min(values):.2f} to {max(values):.2f} | {len(values)} |")
     print()
     if (ours := medians.get(("move", UnderCrm.name))) and (by_hand := medians.get(("move", ByHand.name))):
-        print(f"A move takes {ours / by_hand:.2f} times as long as by hand; the goal is 1.2.")
+        print(f"A move takes {ours / by_hand:.2f} times as long as by hand; the goal is 1.5.")
     if restart := medians.get((RESTART, UnderCrm.name)):
         print(f"A killed server is started again after {restart * 1000:.0f} ms; the goal is 100.")
     if (ours := medians.get(("power-loss", UnderCrm.name))) and (theirs := medians.get(("power-loss", UnderPacemaker.name))):

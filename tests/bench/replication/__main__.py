@@ -80,9 +80,9 @@ def report(results: Results) -> None:
     print()
 
     for event in PLANNED:
-        if (ours := medians.get((event, Crm.name))) and (by_hand := medians.get(("move", ByHand.name))):
+        if (ours := medians.get((event, SemiSynchronousCrm.name))) and (by_hand := medians.get(("move", ByHand.name))):
             print(f"A {event} takes {ours / by_hand:.2f} times as long as a move by hand; the goal is 1.5.")
-    if (ours := medians.get(("power-loss", Crm.name))) and (theirs := medians.get(("power-loss", Pacemaker.name))):
+    if (ours := medians.get(("power-loss", SemiSynchronousCrm.name))) and (theirs := medians.get(("power-loss", Pacemaker.name))):
         print(f"A failover is {theirs / ours:.1f} times as fast as Pacemaker's; the goal is 5.")
 
 

@@ -292,8 +292,13 @@ impl Host<'_> {
             return self.remember(Need::File, &subject, outcome, &inputs);
         }
 
-        let settings = match Options::defaults(server) {
-            Ok(defaults) => Settings::of(&defaults.then(&stated.0)),
+        let settings = match command::run(server, &Options::HELP, &[], self.deadline) {
+            Ok(Exit { status: 0, stdout, .. }) => {
+                Settings::of(&Options::defaults_in(&stdout).then(&stated.0))
+            }
+            Ok(Exit { stderr, .. }) => {
+                return self.give_up(Need::File, &subject, &complaint(&stderr));
+            }
             Err(reason) => return self.give_up(Need::File, &subject, &reason),
         };
         let outcome = match settings.unsafe_value(Harm::LostCommits) {

@@ -1,10 +1,13 @@
-//! Marks: what the coordinator has done about a service that could not serve on a node.
+//! Marks: what has been done about a service that could not serve on a node.
 //!
 //! A mark is a transient attribute of that node, named after the primitive that had the fault. It therefore survives a
 //! change of the coordinator, and ends when the node leaves the cluster.
 
 use super::status::{self, NodeState};
 use crate::cib::Element;
+
+/// The fault in the marks that a client sets when it takes a standby, a move or a ban back.
+pub const FAILED_MOVE: &str = "failed-move";
 
 /// What a mark records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,13 +18,15 @@ pub enum Kind {
     Moved,
     /// It has been restarted on the node, and has not served for long since.
     Restarted,
+    /// Its start or probe has failed on the node, and it has never run anywhere.
+    Untried,
 }
 
 impl Kind {
     /// The kind and the primitive in the name of a mark's attribute.
     pub fn of_attribute(name: &str) -> Option<(Kind, &str)> {
         let split = |kind: Kind| Some((kind, name.strip_prefix(kind.prefix())?));
-        [Kind::Avoid, Kind::Moved, Kind::Restarted].into_iter().find_map(split)
+        [Kind::Avoid, Kind::Moved, Kind::Restarted, Kind::Untried].into_iter().find_map(split)
     }
 
     fn prefix(self) -> &'static str {
@@ -29,6 +34,7 @@ impl Kind {
             Kind::Avoid => "#avoid-",
             Kind::Moved => "#moved-",
             Kind::Restarted => "#restarted-",
+            Kind::Untried => "#untried-",
         }
     }
 }

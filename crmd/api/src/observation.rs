@@ -1,7 +1,8 @@
 //! What each member has found out about its own machine, and how a daemon talks to its observer (`crm observe`).
 //!
-//! All of it travels as JSON. None of it enters the CIB, so it causes no plan and cannot delay a recovery. Only the state of
-//! DRBD has effects: it begins and ends the bans on promoting a copy that has missed writes.
+//! All of it travels as JSON. None of it enters the CIB, so it causes no plan and cannot delay a recovery. Two things have
+//! effects. The state of DRBD begins and ends the bans on promoting a copy that has missed writes, and the recorded runs
+//! decide whether a failed stop blocks a new resource.
 
 use std::collections::BTreeMap;
 

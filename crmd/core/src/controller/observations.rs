@@ -1,4 +1,5 @@
-//! Distributes what the members' observers have found. Of that, the controller's decisions read only the state of DRBD.
+//! Distributes what the members' observers have found. Of that, the controller's decisions read only the state of DRBD,
+//! and whether a resource has ever run.
 //!
 //! A report ends with its node's membership. The ledger outlives the coordinator that has written it: every member keeps the
 //! one with the highest serial number.
@@ -11,6 +12,7 @@ use crm_api::proto::ObservationReply;
 use crm_drbd::Status;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Observation, envelope::Body};
+use serde_json::Value;
 
 use super::context::Context;
 use super::outbox::Outbox;
@@ -40,6 +42,15 @@ impl Observations {
     /// The newest ledger with its serial number, which is 0 if there is none.
     pub fn ledger(&self) -> &(u64, Bytes) {
         &self.ledger
+    }
+
+    /// Whether the ledger records no run of a primitive. Without a readable ledger, that is not known.
+    pub fn has_never_run(&self, primitive: &str) -> bool {
+        let Ok(ledger) = serde_json::from_slice::<Value>(&self.ledger.1) else { return false };
+        let Some(runs) = ledger.pointer("/bulletin/runs") else { return false };
+
+        let mut by_node = runs[primitive].as_object().into_iter().flat_map(|nodes| nodes.values());
+        by_node.all(|run| run["ran_ms"].is_null())
     }
 
     /// The members' last ledgers, apart from the newest.
@@ -97,6 +108,17 @@ impl Observations {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_ledger_shows_that_a_resource_has_never_run() {
+        let mut all = Observations::default();
+        assert!(!all.has_never_run("new"));
+
+        let ledger =
+            r#"{"bulletin":{"runs":{"old":{"n1":{"ran_ms":5}},"failed":{"n1":{"failed_ms":5}}}}}"#;
+        all.ledger = (1, ledger.into());
+        assert_eq!(["old", "failed", "new"].map(|id| all.has_never_run(id)), [false, true, true]);
+    }
 
     #[test]
     fn the_ledger_of_a_node_that_returns_does_not_replace_a_newer_one() {

@@ -1,20 +1,20 @@
-//! No database server is promoted beside one that could not be stopped.
-//!
-//! The scheduler counts an instance as unpromoted after a failed demotion, and relies on the stop that follows. If that
-//! fails too and the node is not fenced, it promotes another instance, although the old primary may still accept
-//! writes.
+//! What follows from a failed stop, besides what the scheduler does.
 
 use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
+use crm_core::model::marks::{self, Kind, Mark};
 use crm_core::model::ownership::conflict;
-use crm_core::model::status::history::ResourceHistory;
-use crm_core::model::status::{self, NodeState};
+use crm_core::model::status::history::{ResourceHistory, base};
+use crm_core::model::status::{self, NodeState, StatusMut};
 use crm_core::scheduler::model::{Cluster, Resource, Role, View as _};
 use crm_core::scheduler::{self, Input};
 
 use super::Situation;
 
 /// The rule `unstopped-primary`: forbids the promotion of a clone whose only primary may have failed to stop.
+///
+/// The scheduler counts an instance as unpromoted after a failed demotion, and relies on the stop that follows. If that
+/// fails too and the node is not fenced, it promotes another instance, although the old primary may still accept writes.
 pub(super) fn withhold_promotions(situation: &Situation<'_>, input: &mut Element) {
     // This quick test spares most plans the expensive analysis below.
     let histories = status::node_states(input).flat_map(NodeState::resources);
@@ -61,4 +61,46 @@ fn is_stuck_primary(situation: &Situation<'_>, cluster: &Cluster, instance: &Res
     let primary = record.and_then(|record| record.split_whitespace().next());
     let mut nodes = instance.active_on.iter().map(|&node| &*cluster[node].name);
     nodes.any(|node| primary.is_none_or(|primary| primary == node))
+}
+
+/// The rule `untried-resources`: a failed stop blocks a resource that has never run, unless the stop has an `on-fail`.
+/// Once that resource is deleted, its history is ignored.
+pub(super) fn block_untried(cib: &Element, input: &mut Element) {
+    for mark in marks::all(cib) {
+        if mark.kind != Kind::Untried || !has_failed_stop(cib, &mark) {
+            continue;
+        }
+        let resources = input.at_mut(&["configuration", "resources"]);
+        let Some(primitive) = resources.and_then(|all| all.find_id_mut(&mark.resource)) else {
+            erase_history(cib, &mark, input);
+            continue;
+        };
+
+        let operations = primitive.child_or_insert("operations");
+        let is_stop = |op: &Element| op.attr("name") == Some("stop");
+        if !operations.children().any(is_stop) {
+            let id = format!("{}-untried-stop", mark.resource);
+            operations
+                .push(Element::new("op").with("id", id).with("name", "stop").with("interval", "0"));
+        }
+
+        for stop in
+            operations.children_mut().filter(|op| is_stop(op) && op.attr("on-fail").is_none())
+        {
+            stop.set_attr("on-fail", "block");
+        }
+    }
+}
+
+fn erase_history(cib: &Element, mark: &Mark, input: &mut Element) {
+    let Some(node) = status::node_named(cib, &mark.node).and_then(NodeState::id) else { return };
+    if let Some(mut state) = StatusMut::new(input).existing_node(node) {
+        state.retain_resources(|history| base(history.id()) != mark.resource);
+    }
+}
+
+fn has_failed_stop(cib: &Element, mark: &Mark) -> bool {
+    let histories = status::node_named(cib, &mark.node).into_iter().flat_map(NodeState::resources);
+    let own = histories.filter(|history| base(history.id()) == mark.resource);
+    own.filter_map(ResourceHistory::activity).any(|activity| activity.has_failed_stop)
 }

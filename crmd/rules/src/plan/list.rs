@@ -46,6 +46,11 @@ pub static RULES: &[Rule] = &[
         "restart requests that the cluster has abandoned have no effect",
         State(|_, input| planning::remove_abandoned_restarts(input)),
     ),
+    rule(
+        "untried-resources",
+        "a failed stop blocks a resource that has never run, instead of getting its node fenced",
+        State(failed_stops::block_untried),
+    ),
     // Input: rewrites of the scheduler's input.
     rule(
         "removed-resources",

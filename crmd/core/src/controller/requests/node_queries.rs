@@ -3,9 +3,9 @@
 //!
 //! The query is an ordered message (`Inquiry`). Each addressed member handles it outside the controller, and replies
 //! with a message of its own (`Finding`). The client gets the replies that arrive, and the names of the members that
-//! have left or did not reply in time.
+//! have left or did not reply in time. Only a few queries are open at once; further ones wait for their turn.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crm_api::proto::{self, FileCopy, NodeReload};
@@ -27,6 +27,10 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_OPEN: usize = 4;
 /// Queries for histories, which are counted separately. One of them may be the daemon's own.
 const MAX_OPEN_HISTORIES: usize = 8;
+/// Queries that may wait for their turn. Each may carry a whole file.
+const MAX_QUEUED: usize = 256;
+/// How long a query may wait for its turn. A client allows for more, so no query is sent after its client has given up.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The longest time for a command.
 const LONGEST_COMMAND: Duration = Duration::from_secs(3600);
@@ -37,7 +41,7 @@ pub fn command_limit(wanted: &CommandWanted) -> Duration {
 }
 
 /// A query that is ready to be sent. Preparing one fails with the reply for the client if there is nothing to send.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Query {
     /// Empty for all nodes.
     nodes: Vec<String>,
@@ -45,6 +49,12 @@ pub struct Query {
     /// What is wanted, if there is no topic.
     what: Option<inquiry::What>,
     author: String,
+}
+
+impl Query {
+    fn is_history(&self) -> bool {
+        matches!(self.topic, Some(Topic::History(_)))
+    }
 }
 
 fn invalid(why: String) -> Box<Reply> {
@@ -115,17 +125,31 @@ struct Open {
     deadline: Duration,
 }
 
-/// The open queries of local clients, by request number.
+/// A query that waits for its turn.
+#[derive(Clone, Debug)]
+struct Queued {
+    client: RequestId,
+    query: Query,
+    deadline: Duration,
+}
+
+/// The queries of local clients.
 #[derive(Clone, Debug, Default)]
-pub(super) struct NodeQueries(BTreeMap<u64, Open>);
+pub(super) struct NodeQueries {
+    /// By request number.
+    open: BTreeMap<u64, Open>,
+    /// Oldest first.
+    queue: VecDeque<Queued>,
+}
 
 impl NodeQueries {
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.open.len() + self.queue.len()
     }
 
     pub(super) fn wake_at(&self) -> Option<Duration> {
-        self.0.values().map(|open| open.deadline).min()
+        let queued = self.queue.front().map(|queued| queued.deadline);
+        self.open.values().map(|open| open.deadline).chain(queued).min()
     }
 
     pub(super) fn start(
@@ -135,6 +159,22 @@ impl NodeQueries {
         query: Query,
         out: &mut Outbox,
     ) {
+        if self.queue.len() >= MAX_QUEUED {
+            return refuse_as_busy(client, out);
+        }
+
+        self.queue.push_back(Queued { client, query, deadline: cx.now.mono + QUEUE_TIMEOUT });
+        self.finish(cx, out);
+    }
+
+    fn has_room_for(&self, query: &Query) -> bool {
+        let is_history = query.is_history();
+        let alike = self.open.values().filter(|open| open.is_history == is_history).count();
+        alike < if is_history { MAX_OPEN_HISTORIES } else { MAX_OPEN }
+    }
+
+    fn send(&mut self, cx: &Context, client: RequestId, query: Query, out: &mut Outbox) {
+        let is_history = query.is_history();
         let Query { nodes, topic, what, author } = query;
         let nodes: Result<BTreeSet<NodeId>, &String> =
             nodes.iter().map(|name| cx.node_named(name).ok_or(name)).collect();
@@ -152,15 +192,6 @@ impl NodeQueries {
         if !cx.is_in_sync() {
             return out.refuse(client, Refusal::NotNow, "this node has not joined the cluster yet");
         }
-        let is_history = matches!(topic, Some(Topic::History(_)));
-        let alike = self.0.values().filter(|open| open.is_history == is_history).count();
-        if alike >= if is_history { MAX_OPEN_HISTORIES } else { MAX_OPEN } {
-            return out.refuse(
-                client,
-                Refusal::NotNow,
-                "too many such requests are in progress: try again",
-            );
-        }
         let timeout = match (&topic, &what) {
             (Some(topic), _) => topic.timeout(),
             // The members kill a command that takes too long, and report that.
@@ -170,13 +201,12 @@ impl NodeQueries {
         let (request, nodes) = (out.next_request(), missing.iter().map(|node| node.0).collect());
         let is_reload = matches!(what, Some(inquiry::What::Reload(_)));
         let deadline = cx.now.mono + timeout;
-        self.0.insert(
+        self.open.insert(
             request,
             Open { client, is_reload, is_history, missing, replies: BTreeMap::new(), deadline },
         );
         let topic = topic.as_ref().map(Topic::encode).unwrap_or_default();
         out.send(Body::Inquiry(Inquiry { request, nodes, what, author, topic }));
-        self.finish(cx, out);
     }
 
     pub(super) fn on_reply(
@@ -189,7 +219,7 @@ impl NodeQueries {
         if reply.to != cx.local().0 {
             return;
         }
-        if let Some(open) = self.0.get_mut(&reply.request)
+        if let Some(open) = self.open.get_mut(&reply.request)
             && open.missing.remove(&from)
         {
             open.replies.insert(from, reply);
@@ -197,8 +227,25 @@ impl NodeQueries {
         self.finish(cx, out);
     }
 
+    /// Answers the queries for which no further reply can come, and sends those whose turn it is.
     pub(super) fn finish(&mut self, cx: &Context, out: &mut Outbox) {
-        self.0.retain(|_, open| {
+        self.answer_complete(cx, out);
+
+        for queued in std::mem::take(&mut self.queue) {
+            if queued.deadline <= cx.now.mono {
+                refuse_as_busy(queued.client, out);
+            } else if self.has_room_for(&queued.query) {
+                self.send(cx, queued.client, queued.query, out);
+                // It is complete at once if none of its nodes is a member.
+                self.answer_complete(cx, out);
+            } else {
+                self.queue.push_back(queued);
+            }
+        }
+    }
+
+    fn answer_complete(&mut self, cx: &Context, out: &mut Outbox) {
+        self.open.retain(|_, open| {
             open.missing.retain(|&node| {
                 let why = match cx.is_member(node) {
                     false => "it is not in the cluster now",
@@ -217,6 +264,10 @@ impl NodeQueries {
             !open.missing.is_empty()
         });
     }
+}
+
+fn refuse_as_busy(client: RequestId, out: &mut Outbox) {
+    out.refuse(client, Refusal::NotNow, "too many such requests are in progress: try again");
 }
 
 fn collect(cx: &Context, is_reload: bool, replies: BTreeMap<NodeId, Finding>) -> Reply {

@@ -61,7 +61,8 @@ impl Controller {
             Body::Commit(commit) => self.on_commit(from, commit),
             Body::Stored(stored) => self.on_stored(from, &stored),
             Body::Attribute(change) => {
-                self.attributes.on_change(&mut cx.status(), from, &change, out)
+                self.attributes.on_change(&mut cx.status(), from, &change, out);
+                self.unserved.on_attribute(cx, &change);
             }
             Body::Settle(batch) => {
                 self.attributes.on_batch(&mut cx.status(), from, &batch.changes, out)
@@ -145,7 +146,7 @@ impl Controller {
 
     fn on_operation_result(&mut self, from: NodeId, result: OpResult) {
         self.addresses.on_reported(&self.context, &self.execution, from, &result);
-        self.unserved.on_result(&self.context, from, &result);
+        self.unserved.on_result(&self.context, &self.observations, from, &result, &mut self.out);
 
         let is_promotion = result.operation == "promote";
         operations::on_result(&mut self.context.status(), from, result, &mut self.out);

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
+use crm_core::model::marks;
 use crm_core::model::status::history::base;
 use crm_core::scalar::condition::{self, Severity};
 
@@ -52,6 +53,10 @@ static CONDITIONS: [Fault; 7] = [
 /// A second failure of a monitor within [`MEMORY`]. The scheduler restarts the resource in any case.
 pub static CRASHES: Fault = Fault { code: "crashes", standby_lag: None, restart_helps: false };
 
+/// A client has found that a service does not serve on the node to which it was moved.
+static FAILED_MOVE: Fault =
+    Fault { code: marks::FAILED_MOVE, standby_lag: None, restart_helps: false };
+
 /// The conditions of a copy of the data that is not current, or not fit to be promoted.
 const UNFIT_COPY: [&str; 4] = [
     condition::RESYNC,
@@ -62,7 +67,7 @@ const UNFIT_COPY: [&str; 4] = [
 
 impl Fault {
     pub fn named(code: &str) -> Option<&'static Fault> {
-        CONDITIONS.iter().chain([&CRASHES]).find(|fault| fault.code == code)
+        CONDITIONS.iter().chain([&CRASHES, &FAILED_MOVE]).find(|fault| fault.code == code)
     }
 }
 
@@ -157,6 +162,11 @@ impl Faults {
 
         let earlier = self.crashes.insert(place, Crash { at: now, has_recovered: false });
         earlier.is_some_and(|crash| crash.has_recovered)
+    }
+
+    /// Notes a fault that has ended already.
+    pub fn on_past_fault(&mut self, resource: &str, now: Duration) {
+        self.last_seen.insert(resource.into(), now);
     }
 
     pub fn on_start(&mut self, place: &Place) {

@@ -8,6 +8,7 @@
 
 mod faults;
 mod remedies;
+mod untried;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,6 +24,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, Failure, Forget, Result as OpResult, Settle};
 use crm_rules::stacks::Stack;
 
+use super::Observations;
 use super::cib::calls::{self, Host};
 use super::context::Context;
 use super::coordinator::plan_rules::scheduler_input;
@@ -83,7 +85,20 @@ impl Unserved {
     }
 
     /// The result of an operation has been delivered.
-    pub fn on_result(&mut self, cx: &Context, from: NodeId, result: &OpResult) {
+    pub fn on_result(
+        &mut self,
+        cx: &Context,
+        observations: &Observations,
+        from: NodeId,
+        result: &OpResult,
+        out: &mut Outbox,
+    ) {
+        if untried::on_result(cx, observations, from, result, out)
+            && let Some(acting) = &mut self.acting
+        {
+            acting.review_by(cx.now.mono + REMEDY_SPACING);
+        }
+
         let is_start = matches!(result.operation.as_str(), "start" | "promote");
         if !is_start && !is_crash(result) {
             return;
@@ -100,10 +115,18 @@ impl Unserved {
         }
     }
 
-    /// A cleanup has been delivered. That of an administrator lets the rule start afresh.
+    /// The change of an attribute has been delivered. The mark of a client ends like those of this rule.
+    pub fn on_attribute(&mut self, cx: &Context, change: &AttributeChange) {
+        if let Some((_, resource)) = Kind::of_attribute(&change.name) {
+            self.faults.on_past_fault(resource, cx.now.mono);
+            self.review_now(cx);
+        }
+    }
+
+    /// A cleanup has been delivered. That of an administrator lets the rule start afresh, unless it names an operation.
     pub fn on_cleanup(&mut self, cx: &Context, forget: &Forget, out: &mut Outbox) {
         let is_by_client = forget.request != 0;
-        if !is_by_client {
+        if !is_by_client || !forget.operation.is_empty() {
             return;
         }
 
@@ -240,8 +263,13 @@ impl Acting {
 
         let removed =
             outlook.obsolete_marks(|stack| calm_at.get(&stack).is_some_and(|at| *at <= now));
-        for mark in removed.iter().filter(|mark| mark.kind != Kind::Avoid) {
-            forget_failures(outlook, mark, out);
+        for mark in &removed {
+            let is_deleted = outlook.stacks.of(&mark.resource).is_none();
+            match mark.kind {
+                Kind::Moved | Kind::Restarted => forget_failures(outlook, mark, out),
+                Kind::Untried if is_deleted => untried::forget(mark, out),
+                Kind::Untried | Kind::Avoid => {}
+            }
         }
 
         let edit = Edit { removed, added: Vec::new() };

@@ -233,7 +233,8 @@ impl<'a> Outlook<'a> {
                 Kind::Avoid if is_calm(stack) => expired.removed.push(mark.clone()),
                 Kind::Restarted if self.has_answered(mark) => obsolete.push(mark.clone()),
                 Kind::Moved | Kind::Restarted if is_calm(stack) => obsolete.push(mark.clone()),
-                Kind::Avoid | Kind::Moved | Kind::Restarted => {}
+                Kind::Untried if !self.is_failed(mark) => obsolete.push(mark.clone()),
+                Kind::Avoid | Kind::Moved | Kind::Restarted | Kind::Untried => {}
             }
         }
 
@@ -247,6 +248,16 @@ impl<'a> Outlook<'a> {
             obsolete.extend(expired.removed.iter().filter(|mark| has_no_effect(mark)).cloned());
         }
         obsolete
+    }
+
+    /// Whether the primitive of a mark has failed on that node, and has not been stopped since.
+    fn is_failed(&self, mark: &Mark) -> bool {
+        let cluster = self.cluster();
+        let Some(node) = cluster.node_named(&mark.node) else { return false };
+
+        let mut instances =
+            self.stacks.instances(&mark.resource).iter().map(|&leaf| &cluster[leaf]);
+        instances.any(|instance| instance.failed && instance.active_on.contains(&node))
     }
 
     /// Whether the service runs on the node of a mark after all, because of a hold or for lack of another node.

@@ -135,6 +135,19 @@ fn an_abandoned_restart_stops_nothing() {
 }
 
 #[test]
+fn a_failed_stop_of_an_untried_resource_fences_nobody() {
+    for is_untried in [false, true] {
+        let mut cx = with(context(&[]), &[A, DEVICE], "", &[(2, "a", "stop", 1)]);
+        let value = is_untried.then_some("start");
+        cx.cib.tamper(|cib| _ = StatusMut::new(cib).set_transient("n2", "#untried-a", value));
+
+        let Plan(selection) = Plan::of(&cx);
+        let fences = selection.graph.included().any(|(_, action)| action.operation == "stonith");
+        assert_eq!(fences, !is_untried);
+    }
+}
+
+#[test]
 fn an_order_names_the_parameters_that_were_declared_as_secrets() {
     let mut pair = Element::new("nvpair").with("id", "p").with("name", "state").with("value", "x");
     crm_core::redact::declared::mark(&mut pair, Some("${env:STATE}"));

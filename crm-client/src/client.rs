@@ -14,7 +14,7 @@ use crate::overview::{self, Overview};
 use crate::question::Question;
 use crate::revisions;
 
-/// How long the cluster may take to carry out a change, where a request waits for that.
+/// How long the cluster may take to carry out a change, apart from operations with a longer timeout.
 pub const WAIT: Duration = Duration::from_secs(120);
 
 /// How a client treats its requests.
@@ -22,7 +22,7 @@ pub const WAIT: Duration = Duration::from_secs(120);
 pub struct Settings {
     /// Commit even if the checks find errors, and move a resource even if it is not predicted to arrive.
     pub force: bool,
-    /// After each change, wait until the cluster is idle, for at most [`WAIT`].
+    /// After each change, wait for its outcome. A standby, a move or a ban that fails is then taken back.
     pub wait: bool,
     /// How strict the checks are.
     pub checks: Checks,
@@ -144,7 +144,7 @@ impl<'a> Client<'a> {
         Ok(())
     }
 
-    fn wait_until_idle(&mut self, timeout: Duration) -> Result<()> {
+    pub(crate) fn wait_until_idle(&mut self, timeout: Duration) -> Result<()> {
         if let Some(observer) = &mut self.observer {
             return observer.wait(self.access, timeout);
         }
@@ -168,6 +168,11 @@ impl<'a> Client<'a> {
 
     pub(crate) fn warn(&mut self, text: impl Into<String>) {
         self.report(Message::warning(text));
+    }
+
+    /// Whether a user at a terminal may follow the request.
+    pub(crate) fn has_observer(&self) -> bool {
+        self.observer.is_some()
     }
 
     /// Whether the user confirms. Without an observer, the answer is yes.

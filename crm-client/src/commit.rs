@@ -27,6 +27,7 @@ use crm_language::{Kind, diff, lint};
 use crate::access::{AccessError, Note, shadow};
 use crate::client::Client;
 use crate::conflict;
+use crate::contention::Attempts;
 use crate::describe::duration;
 use crate::directors;
 use crate::disabled_members::{HeldBack, newly_held_back};
@@ -36,11 +37,6 @@ use crate::predict::environment::local_conf;
 use crate::problems::{Daemon, failover_advice, manages_nothing, newly_unfenceable};
 use crate::question::Question;
 use crate::resources::places::Places;
-
-/// How often a commit is sent, with a merge after each stale attempt.
-const MAX_ATTEMPTS: usize = 5;
-/// How often [`Client::change_repeatedly`] computes its change again because another commit came first.
-const MAX_RETRIES: usize = 20;
 
 /// The conditions of a request that changes the cluster.
 #[derive(Clone, Debug, Default)]
@@ -65,6 +61,15 @@ pub struct Commit<'a> {
     pub replaces: bool,
 }
 
+/// Where a change comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    /// A user has edited a configuration, and needs to know what others have changed in it meanwhile.
+    Draft,
+    /// An action is meant for whatever configuration is current.
+    Action,
+}
+
 fn differ(left: &Configuration, right: &Configuration) -> bool {
     left.root() != right.root() || left.schema_name() != right.schema_name()
 }
@@ -77,7 +82,7 @@ impl Client<'_> {
     /// [`Error::Declined`] and [`Error::Undecided`].
     pub fn commit(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {
         if differ(commit.start, commit.wanted) {
-            self.commit_differences(commit, terms)?;
+            self.commit_differences(commit, terms, Source::Draft)?;
         }
         if let Some(timeout) = terms.note.trial {
             self.announce_rollback(timeout, &terms.note);
@@ -86,7 +91,12 @@ impl Client<'_> {
     }
 
     /// Writes a commit that changes something, with the questions before it and the warnings after it.
-    fn commit_differences(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {
+    fn commit_differences(
+        &mut self,
+        commit: Commit<'_>,
+        terms: &Terms,
+        source: Source,
+    ) -> Result<()> {
         let Commit { start, wanted, .. } = commit;
         self.confirm_node_addresses(start, wanted)?;
 
@@ -101,7 +111,7 @@ impl Client<'_> {
 
         let mut terms = terms.clone();
         terms.note.renames = renames;
-        self.write_merging(commit, &terms)?;
+        self.write_merging(commit, &terms, source)?;
 
         self.warn_of_order_cycles(start, wanted);
         self.warn_of_short_stops(start, wanted);
@@ -221,26 +231,32 @@ impl Client<'_> {
     }
 
     /// Sends a commit. Each time that another commit has come first, merges with it or replaces it, and tries again.
-    fn write_merging(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {
+    fn write_merging(&mut self, commit: Commit<'_>, terms: &Terms, source: Source) -> Result<()> {
+        let mut is_announced = source == Source::Action;
         let Commit { start, wanted, .. } = commit;
         let mut base = commit.base.clone();
         let mut configuration = wanted.root().clone();
         self.check_revision(&base, terms)?;
 
-        for _ in 0..MAX_ATTEMPTS {
+        let mut attempts = Attempts::begin();
+        loop {
             // The schema is an attribute of the CIB, outside the configuration, so a new one is passed in `base`.
             if wanted.schema_name() != start.schema_name() {
                 base.set_attr("validate-with", wanted.schema_name());
             }
             match self.access.commit_noted(&base, &configuration, &terms.note) {
                 Ok(()) => return Ok(()),
-                Err(AccessError::Stale(_)) => {}
+                Err(AccessError::Stale(_)) if attempts.pause() => {}
+                Err(AccessError::Stale(_)) => {
+                    let text = "not committed: other commits keep getting in between; try again";
+                    return Err(Error::Conflict(Reason::new(text)));
+                }
                 Err(error) => return Err(commit_error(error)),
             }
 
-            let current_cib = self.access.cib()?;
-            self.check_revision(&current_cib, terms)?;
-            let theirs = Configuration::new(&current_cib);
+            base = self.access.cib_without_history()?;
+            self.check_revision(&base, terms)?;
+            let theirs = Configuration::new(&base);
             // The commit that came first may be this same one, which the user has repeated after a lost reply, or has run on two nodes.
             if !differ(&theirs, wanted) {
                 let text = "the same changes have been committed already";
@@ -248,26 +264,22 @@ impl Client<'_> {
                 return Ok(());
             }
 
-            let authors = conflict::others(self.access, &base);
-            // A commit that replaces the other one is sent again as it is.
-            if !commit.replaces {
-                configuration = self.merge_with_theirs(commit, &theirs, &authors)?;
+            // A commit that replaces the others is sent again as it is, and reports each of them.
+            if commit.replaces {
+                self.report_concurrent_changes(commit, &theirs)?;
+                continue;
             }
-            self.report_concurrent_changes(commit, &theirs, &authors)?;
-            base = current_cib;
-        }
 
-        let text = "not committed: other commits keep getting in between; try again";
-        Err(Error::Conflict(Reason::new(text)))
+            configuration = self.merge_with_theirs(commit, &theirs)?;
+            if !is_announced {
+                is_announced = true;
+                self.report_concurrent_changes(commit, &theirs)?;
+            }
+        }
     }
 
-    /// Merges a commit with `theirs`, the configuration that `authors` have committed meanwhile.
-    fn merge_with_theirs(
-        &self,
-        commit: Commit<'_>,
-        theirs: &Configuration,
-        authors: &str,
-    ) -> Result<Element> {
+    /// Merges a commit with `theirs`, the configuration that others have committed meanwhile.
+    fn merge_with_theirs(&mut self, commit: Commit<'_>, theirs: &Configuration) -> Result<Element> {
         let Commit { start, wanted, .. } = commit;
 
         let conflicting = match merge(start.root(), theirs.root(), wanted.root()) {
@@ -276,6 +288,7 @@ impl Client<'_> {
         };
 
         let objects = conflicting.join(", ");
+        let authors = conflict::others(self.access, commit.base);
         let sides = conflict::sides(start, theirs, wanted, &self.settings.hidden);
         let text = format!("not committed: {authors} changed {objects} meanwhile, too:\n{sides}");
         let help = "nothing is lost: your changes are still here. 'commit replace' puts them in place of the \
@@ -283,12 +296,11 @@ impl Client<'_> {
         Err(Error::Conflict(Reason::new(text.trim_end()).help(help)))
     }
 
-    /// Shows what `authors` have committed meanwhile. Unless the commit replaces that, asks whether to continue.
+    /// Shows what others have committed meanwhile. Unless the commit replaces that, asks whether to continue.
     fn report_concurrent_changes(
         &mut self,
         commit: Commit<'_>,
         theirs: &Configuration,
-        authors: &str,
     ) -> Result<()> {
         let changes = diff::configurations(commit.start, theirs, &self.settings.hidden);
         let changes = changes.trim_end();
@@ -296,6 +308,7 @@ impl Client<'_> {
             return Ok(());
         }
 
+        let authors = conflict::others(self.access, commit.base);
         if commit.replaces {
             self.warn(format!("what {authors} committed meanwhile is replaced:\n{changes}"));
             return Ok(());
@@ -415,13 +428,13 @@ impl Client<'_> {
         terms: &mut Terms,
         edit: impl Fn(&mut Self, &Element, &mut Configuration) -> Result<T>,
     ) -> Result<T> {
-        for _ in 1..MAX_ATTEMPTS {
+        let mut attempts = Attempts::begin();
+        loop {
             match self.change_once(terms, &edit) {
-                Err(Error::Conflict(_)) => {}
+                Err(Error::Conflict(_)) if attempts.pause() => {}
                 result => return result,
             }
         }
-        self.change_once(terms, &edit)
     }
 
     fn change_once<T>(
@@ -436,7 +449,7 @@ impl Client<'_> {
         let result = edit(self, &base, &mut wanted)?;
         if differ(&start, &wanted) {
             let commit = Commit { base: &base, start: &start, wanted: &wanted, replaces: false };
-            self.commit(commit, terms)?;
+            self.commit_differences(commit, terms, Source::Action)?;
             terms.expected = None;
         }
         Ok(result)
@@ -449,7 +462,7 @@ impl Client<'_> {
         terms: &mut Terms,
         mut edit: impl FnMut(&mut Element),
     ) -> Result<()> {
-        let mut retries = 0;
+        let mut attempts = Attempts::begin();
         loop {
             let base = self.access.cib()?;
             self.check_revision(&base, terms)?;
@@ -462,7 +475,7 @@ impl Client<'_> {
             }
 
             match self.access.commit_noted(&base, configuration, &terms.note) {
-                Err(AccessError::Stale(_)) if retries < MAX_RETRIES => retries += 1,
+                Err(AccessError::Stale(_)) if attempts.pause() => {}
                 outcome => {
                     terms.expected = None;
                     return Ok(outcome?);

@@ -69,9 +69,12 @@ pub enum Error {
         /// The daemon's explanation.
         reason: String,
     },
-    /// The change was committed, but the cluster did not reach the intended state.
+    /// The change was committed, but the cluster did not reach the intended state. It may have been taken back.
     #[error("{}", .0.text)]
     Failed(Reason),
+    /// The change was committed, and the cluster has not finished its work in time.
+    #[error("{}", .0.text)]
+    Unfinished(Reason),
     /// The observer stopped waiting.
     #[error("stopped waiting; the cluster is still working on it")]
     Interrupted,
@@ -126,7 +129,10 @@ impl Error {
     /// The error as a diagnostic, with advice on what to do next.
     pub fn to_message(&self) -> Message {
         let help = match self {
-            Error::Conflict(reason) | Error::Invalid(reason) | Error::Failed(reason) => {
+            Error::Conflict(reason)
+            | Error::Invalid(reason)
+            | Error::Failed(reason)
+            | Error::Unfinished(reason) => {
                 reason.help.clone()
             }
             Error::Undecided(_) => Some(

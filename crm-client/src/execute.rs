@@ -20,10 +20,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crm_api::proto::CleanupRequest;
 use crm_core::cib::Element;
 use crm_core::model::change;
-use crm_core::model::status::{self, failures};
 use crm_language::Kind;
 use crm_language::configuration::Configuration;
 use crm_language::diff::{Change, Fate};
@@ -34,7 +32,7 @@ use crate::changeset::Changeset;
 use crate::client::{Client, WAIT};
 use crate::commit::{Commit, Terms};
 use crate::error::{Reason, Result};
-use crate::outcome::{UNDO, in_force, with_way_back};
+use crate::outcome::{Before, Deadline, UNDO, in_force, with_way_back};
 use crate::predict::{Effect, Outlook};
 use crate::preview::Preview;
 use crate::revisions::number;
@@ -195,11 +193,15 @@ impl Client<'_> {
     ///
     /// # Errors
     /// Those of [`commit`](Self::commit).
-    pub fn submit(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<Element> {
+    pub fn submit(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<Before> {
         // A wait blames the change for every failure since `before`. `commit.base` may be hours old, so the CIB is read
         // again.
         let will_wait = self.settings.wait && self.access.is_live();
-        let before = if will_wait { self.cib()? } else { commit.base.clone() };
+        let before = if will_wait {
+            self.cib().map(|cib| self.before(cib))?
+        } else {
+            Before::of_document(commit.base.clone())
+        };
 
         self.commit(commit, terms)?;
         Ok(before)
@@ -210,7 +212,7 @@ impl Client<'_> {
     ///
     /// # Errors
     /// Those of [`await_services`](Self::await_services).
-    pub fn await_change(&mut self, before: &Element) -> Result<()> {
+    pub fn await_change(&mut self, before: &Before) -> Result<()> {
         if !self.settings.wait || !self.access.is_live() {
             return Ok(());
         }
@@ -225,9 +227,9 @@ impl Client<'_> {
     /// # Errors
     /// Those of [`wait`](Self::wait); [`Error::Failed`](crate::Error::Failed) if a failure has left a resource down, or
     /// one that was predicted to run does not.
-    pub fn await_services(&mut self, before: &Element) -> Result<()> {
+    pub fn await_services(&mut self, before: &Before) -> Result<()> {
         let expected = self.expected_since(before)?;
-        in_force(self.await_failure(before, &expected, WAIT)?)
+        in_force(self.await_failure(before, &expected, Deadline::flexible(WAIT))?)
     }
 
     /// What should run after the commits since the CIB `before`, including those of others.
@@ -264,6 +266,7 @@ impl Client<'_> {
         let expected = expected_of_declaration(commit.wanted, changes, outlook, guards);
 
         let purpose = Purpose::of(changes, guards, &terms);
+        let before = self.before(commit.base.clone());
 
         match guards.watch {
             Watch::No => {
@@ -271,7 +274,7 @@ impl Client<'_> {
                 return Ok(Watched::InForce);
             }
             Watch::RollBack(timeout) if !changes.is_empty() => {
-                let outcome = self.commit_as_trial(commit, terms, timeout, &expected, outlook)?;
+                let outcome = self.commit_as_trial(commit, &before, terms, timeout, &expected)?;
                 if outcome == Watched::RolledBack {
                     return Ok(Watched::RolledBack);
                 }
@@ -280,13 +283,13 @@ impl Client<'_> {
             Watch::Wait | Watch::RollBack(_) => {
                 self.commit_declaration(commit, &terms, purpose)?;
 
-                let failure = self.await_failure(commit.base, &expected, WAIT)?;
+                let failure = self.await_failure(&before, &expected, Deadline::flexible(WAIT))?;
                 let way_back = if changes.is_empty() { None } else { Some(UNDO.into()) };
                 in_force(failure).map_err(|error| with_way_back(error, way_back))?;
             }
         }
 
-        self.require_declared_up(commit.base, changes, guards, &expected)?;
+        self.require_declared_up(&before, changes, guards, &expected)?;
         Ok(Watched::InForce)
     }
 
@@ -294,7 +297,7 @@ impl Client<'_> {
     /// is no reason for a rollback, since it may have been down before, but the request has not succeeded.
     fn require_declared_up(
         &mut self,
-        before: &Element,
+        before: &Before,
         changes: &[Change],
         guards: &Guards,
         expected: &BTreeSet<String>,
@@ -308,7 +311,7 @@ impl Client<'_> {
             .cloned()
             .collect();
         if !edited.is_empty() {
-            in_force(self.await_shortfall(before, &edited, WAIT)?)?;
+            in_force(self.await_shortfall(before, &edited, Deadline::flexible(WAIT))?)?;
         }
         Ok(())
     }
@@ -334,11 +337,11 @@ impl Client<'_> {
     /// was fenced. `None` means success.
     fn await_failure(
         &mut self,
-        before: &Element,
+        before: &Before,
         expected: &BTreeSet<String>,
-        timeout: Duration,
+        deadline: Deadline,
     ) -> Result<Option<Reason>> {
-        if let Some(shortfall) = self.await_shortfall(before, expected, timeout)? {
+        if let Some(shortfall) = self.await_shortfall(before, expected, deadline)? {
             return Ok(Some(shortfall));
         }
         self.grave_setback(before)
@@ -349,10 +352,10 @@ impl Client<'_> {
     fn commit_as_trial(
         &mut self,
         commit: Commit<'_>,
+        before: &Before,
         mut terms: Terms,
         timeout: Duration,
         expected: &BTreeSet<String>,
-        outlook: &Outlook,
     ) -> Result<Watched> {
         self.require_no_trial()?;
 
@@ -364,7 +367,7 @@ impl Client<'_> {
         terms.note.awaited = expected.iter().cloned().collect();
         self.commit(commit, &terms)?;
 
-        let why = match self.await_failure(commit.base, expected, timeout) {
+        let why = match self.await_failure(before, expected, Deadline::fixed(timeout)) {
             Ok(None) => {
                 self.apply(&Action::Confirm, closing_terms)?;
                 return Ok(Watched::InForce);
@@ -375,80 +378,22 @@ impl Client<'_> {
 
         self.report(Message::error(format!("the change is being rolled back: {why}")));
         self.revert_trial(closing_terms)?;
-        self.report_recovery(commit.base, outlook)?;
-        Ok(Watched::RolledBack)
-    }
-
-    /// Reverts the open trial, if there still is one. If this fails, the daemon reverts it when its timeout expires.
-    fn revert_trial(&mut self, terms: Terms) -> Result<()> {
-        let trials = self.access.state(None)?.trials;
-        let Some(version) = trials.first().and_then(|trial| trial.version) else { return Ok(()) };
-
-        // With `settings.wait`, the undo would wait, and return an error for a failure that the trial has caused.
-        // `await_recovery` does the waiting instead, and cleans such failures up.
-        let wait_setting = std::mem::replace(&mut self.settings.wait, false);
-        let reverted = self.apply(&Action::Undo(Some(version)), terms);
-        self.settings.wait = wait_setting;
-
-        reverted?;
-        Ok(())
-    }
-
-    /// After a rollback, waits for the resources that ran before the change, and reports whether they are back.
-    fn report_recovery(&mut self, before: &Element, outlook: &Outlook) -> Result<()> {
-        let ran_before: BTreeSet<String> = outlook
-            .placement
-            .iter()
-            .filter(|placement| !placement.before.is_empty())
-            .map(|placement| placement.resource.clone())
-            .collect();
-
-        match self.await_recovery(before, &ran_before)? {
+        match self.await_recovery(before)? {
             None => self.note("everything that ran before the change runs again"),
             Some(Reason { text, help, .. }) => {
                 let text = format!("the services are NOT back after the rollback: {text}");
                 self.report(Message { help, ..Message::error(text) });
             }
         }
-        Ok(())
+        Ok(Watched::RolledBack)
     }
 
-    /// Waits until the resources that ran before a reverted change run again. Returns the reason if one does not.
-    fn await_recovery(
-        &mut self,
-        before: &Element,
-        ran_before: &BTreeSet<String>,
-    ) -> Result<Option<Reason>> {
-        // The revert has cleared the failures up to that moment, but an operation that was still running may fail
-        // later.
-        self.wait(WAIT)?;
-        self.clean_up_failures_since(before)?;
+    /// Reverts the open trial, if there still is one. If this fails, the daemon reverts it when its timeout expires.
+    fn revert_trial(&mut self, mut terms: Terms) -> Result<()> {
+        let trials = self.access.state(None)?.trials;
+        let Some(version) = trials.first().and_then(|trial| trial.version) else { return Ok(()) };
 
-        self.await_shortfall(before, ran_before, WAIT)
-    }
-
-    /// Cleans up each resource on each node where it has a failure, but had none in the CIB `before`. Resources that
-    /// have failed to stop are left alone: `failures::since` omits them.
-    fn clean_up_failures_since(&mut self, before: &Element) -> Result<()> {
-        /// As a start time in seconds, this selects failures of any age.
-        const EVER: u64 = 0;
-
-        let cib = self.cib()?;
-        for state in status::node_states(&cib) {
-            let Some(node) = state.name() else { continue };
-            let failed_before = match status::node_named(before, node) {
-                Some(earlier_state) => failures::since(earlier_state, EVER),
-                None => BTreeSet::new(),
-            };
-
-            for &resource in failures::since(state, EVER).difference(&failed_before) {
-                self.access.cleanup(&CleanupRequest {
-                    resource: resource.into(),
-                    node: node.into(),
-                    ..CleanupRequest::default()
-                })?;
-            }
-        }
+        self.carry_out(&Action::Undo(Some(version)), &mut terms)?;
         Ok(())
     }
 

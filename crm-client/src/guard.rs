@@ -1,19 +1,16 @@
 //! The check before planned work, such as a standby or a move: would a service that is up stay down?
 //!
-//! The check collects [`Objections`] from the state of replicated data and from the predictor. If there are any, the
-//! user has to confirm the work.
+//! [`Client::guard`] has four steps:
 //!
-//! [`Client::guard`] has three steps:
-//!
-//! 1. If the work needs a *copy* (a DRBD or MySQL instance on another node) to take over, it waits while that copy is
+//! 1. The members repeat their *readiness checks*, which test whether a node has what a start needs.
+//! 2. If the work needs a *copy* (a DRBD or MySQL instance on another node) to take over, it waits while that copy is
 //!    catching up. What waiting does not resolve is a [`Hindrance`].
-//! 2. The predictor simulates the work. The outages that it expects are the work's [`Cost`].
-//! 3. [`Client::overrule`] prints both as warnings, and asks the user.
-//!
-//! A *readiness check* is a member's periodic test of whether it has what a start needs, such as an agent or a file.
+//! 3. The predictor simulates the work. The outages that it expects are the work's [`Cost`].
+//! 4. [`Client::overrule`] refuses work that is certain to fail. It warns of the other [`Objections`], and asks the user.
 
 use std::time::Duration;
 
+use crm_api::topic::Topic;
 use crm_core::cib::Element;
 use crm_core::model::status::{self, StatusMut};
 use crm_language::configuration::Configuration;
@@ -21,12 +18,13 @@ use crm_language::message::Message;
 
 use crate::action::Action;
 use crate::client::Client;
-use crate::error::Result;
-use crate::predict::{Cost, Predictor, Snapshot, Work};
-use crate::problems::{self, require_status};
+use crate::error::{Reason, Result};
+use crate::outcome::primitives_of;
+use crate::predict::{Basis, Cost, Predictor, Snapshot, Work};
+use crate::problems::require_status;
 use crate::question::Question;
 use crate::replicas::{Departure, Hindrance, Replicated};
-use crate::resources::names::named;
+use crate::resources::names::{named, outermost};
 
 /// Planned work.
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +58,22 @@ impl<'a> Planned<'a> {
         }
     }
 
+    /// Whether the work is meant to take services down.
+    fn is_stop(self) -> bool {
+        matches!(self, Planned::Action(Action::Stop(_)))
+    }
+
+    /// Whether an outage with this basis means that the work cannot do what it is meant to.
+    fn fails_by(self, basis: Basis) -> bool {
+        match self {
+            Planned::Action(Action::Stop(_)) | Planned::Shutdown { .. } | Planned::QuorumLoss => {
+                false
+            }
+            Planned::Action(Action::Restart(_)) => basis != Basis::Check,
+            Planned::Action(_) => matches!(basis, Basis::Failure | Basis::ConclusiveCheck),
+        }
+    }
+
     /// The nodes that the work moves services from or to, which determine the copies of replicated data that it needs.
     fn departure(self) -> Option<Departure<'a>> {
         match self {
@@ -86,6 +100,29 @@ pub struct Objections {
 }
 
 impl Objections {
+    /// Why the work is certain to fail, if it is.
+    fn certain_failure(&self, planned: Planned<'_>) -> Option<Reason> {
+        let outage = self.cost.outages.iter().find(|outage| planned.fails_by(outage.basis));
+        let (text, cause) = match (outage, &self.cost.failed_start) {
+            (Some(outage), _) => (outage.to_string(), &outage.cause),
+            (None, Some(cause)) => {
+                (format!("a start would fail: {}", cause.reasons.join("; ")), cause)
+            }
+            (None, None) => return None,
+        };
+
+        let mut steps = cause.remedies.clone();
+        if let Some(outage) = outage.filter(|it| it.basis == Basis::Failure && !it.lacks_promotion)
+        {
+            let cleanups = outage.services.iter().take(1);
+            steps.extend(
+                cleanups.map(|it| format!("after the repair, run 'crm resource cleanup {it}'")),
+            );
+        }
+        steps.push("-F accepts the outage".into());
+        Some(Reason::new(format!("nothing was changed, because {text}")).help(steps.join("; ")))
+    }
+
     fn warnings(&self) -> Vec<Message> {
         let mut warnings = Vec::new();
 
@@ -119,13 +156,19 @@ impl Objections {
 }
 
 impl Client<'_> {
-    /// Warns of the [objections](Self::objections) to planned work, and asks whether to continue.
+    /// Takes the steps in the module's header, and returns the cost that the user has accepted.
     ///
     /// # Errors
     /// Those of [`objections`](Self::objections) and [`overrule`](Self::overrule).
-    pub fn guard(&mut self, planned: Planned<'_>, timeout: Duration) -> Result<()> {
+    pub fn guard(&mut self, planned: Planned<'_>, timeout: Duration) -> Result<Cost> {
+        // People restart and move services because they have just changed something, so older results do not count.
+        if planned.is_guarded() && !planned.is_stop() && !self.settings.force {
+            self.repeat_checks();
+        }
+
         let objections = self.objections(planned, timeout)?;
-        self.overrule(&objections)
+        self.overrule(planned, &objections)?;
+        Ok(objections.cost)
     }
 
     /// Waits while a copy that the work needs is catching up, and returns the objections that remain.
@@ -138,27 +181,22 @@ impl Client<'_> {
             None => None,
         };
 
-        let mut cost = self.cost(planned);
-
-        // An uncertain outage is predicted from readiness checks. The administrator may have repaired the node since
-        // they ran, so repeat them and predict again. A forced request continues whatever they show.
-        let relies_on_checks = cost.outages.iter().any(|outage| !outage.is_certain);
-        if relies_on_checks && !self.settings.force {
-            let were_repeated = self.repeat_checks().is_some();
-            if were_repeated {
-                cost = self.cost(planned);
-            }
-        }
-        Ok(Objections { copy, cost })
+        Ok(Objections { copy, cost: self.cost(planned) })
     }
 
-    /// Warns of objections, if there are any, and asks whether to continue. A forced request does not ask.
+    /// Warns of objections, and asks whether to continue. Neither a forced request nor a stop asks.
     ///
     /// # Errors
-    /// The answer is no.
-    pub fn overrule(&mut self, objections: &Objections) -> Result<()> {
+    /// The work is certain to fail and is not forced, or the answer is no.
+    pub fn overrule(&mut self, planned: Planned<'_>, objections: &Objections) -> Result<()> {
+        if !self.settings.force
+            && let Some(reason) = objections.certain_failure(planned)
+        {
+            return Err(reason.into());
+        }
+
         let warnings = objections.warnings();
-        let needs_consent = !warnings.is_empty() && !self.settings.force;
+        let needs_consent = !warnings.is_empty() && !self.settings.force && !planned.is_stop();
 
         for warning in warnings {
             self.report(warning);
@@ -217,6 +255,7 @@ impl Client<'_> {
         let Ok(changed_cib) = rehearsal else { return Ok(Cost::default()) };
 
         let stopped: Vec<String>;
+        let primitives;
         let work = match action {
             Action::Standby { nodes, .. } => Work::Drain { nodes, ends_quorum: false },
             Action::Restart(_) => Work::Restart(&changed_cib),
@@ -224,6 +263,11 @@ impl Client<'_> {
                 let configuration = Configuration::new(&cib);
                 stopped = names.iter().flat_map(|id| named(&configuration, id)).collect();
                 Work::Stop(&changed_cib, &stopped)
+            }
+            Action::Move { resource, node: Some(node), .. } => {
+                let service = outermost(&Configuration::new(&cib), resource);
+                primitives = primitives_of(&cib, &[service]);
+                Work::Move { changed: &changed_cib, primitives: &primitives, node }
             }
             _ => Work::Change(&changed_cib),
         };
@@ -236,14 +280,10 @@ impl Client<'_> {
         Ok(predictor.cost(work)?)
     }
 
-    /// Makes the members repeat their readiness checks. Returns `None`, and asks no member, if the cluster cannot be
-    /// read.
-    pub fn repeat_checks(&mut self) -> Option<()> {
-        let cib = self.access.cib().ok()?;
-        let assessment = problems::assess(&cib, self.access).ok()?;
-
-        problems::renew_readiness(&assessment, self.access);
-        Some(())
+    /// Makes the members repeat their readiness checks. A member that does not answer keeps its last results.
+    pub fn repeat_checks(&mut self) {
+        // Work that repairs a cluster must not depend on this.
+        let _ = self.access.query_nodes(&Topic::Readiness, &[]);
     }
 }
 

@@ -15,18 +15,23 @@
 //! The wait is a loop. It waits until the cluster is idle, and reads the problems. Without an outage, the change has
 //! succeeded. Otherwise `judge_outages` takes the first of these steps that applies:
 //!
-//! 1. A resource is down after a new failure, or an expected one is down after any failure: a shortfall.
+//! 1. A resource is down after a new failure, or an expected one is down after any failure: a shortfall. A resource
+//!    that a failure had taken down before counts only if the change is about it.
 //! 2. A clone may still be promoted, and a resource is down that is expected, was up before, or is held down: keep
 //!    waiting. The cluster is idle until an agent sets a promotion score, so the outage may not be final.
-//! 3. An expected resource is down: a shortfall.
+//! 3. An expected resource is down, or one that a relocation has to keep up: a shortfall.
 //! 4. A resource is held down: a shortfall.
 //! 5. Otherwise the change has succeeded, with a warning.
 //!
-//! Success also needs the first answer of each checked service that has started meanwhile.
+//! Success also needs the first answer of each checked service that has started meanwhile, and no new critical
+//! condition.
 //!
 //! Finding a held-down resource can take several predictions, so it is tried only after step 3. If step 2 turns out to
 //! apply to that resource, the wait remembers this, and the following observations stop at step 2.
 
+mod before;
+mod deadline;
+mod recovery;
 mod setbacks;
 
 use std::collections::BTreeSet;
@@ -37,9 +42,13 @@ use crm_core::model::status::{self, history::base};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 
-use crate::client::{Client, WAIT};
+pub use self::before::Before;
+pub(crate) use self::before::Impairment;
+pub(crate) use self::deadline::Deadline;
+pub(crate) use self::recovery::Failure;
+use crate::client::Client;
 use crate::error::{Error, Reason, Result};
-use crate::predict::{Load, Predictor, Repair, Snapshot, as_it_is, nodes_with_failures, now};
+use crate::predict::{Load, Predictor, Repair, Snapshot, as_it_is, now};
 use crate::problems::{self, Assessment, Code, Problem, Scope, Severity};
 use crate::resources::names::named;
 use crate::resources::places::Places;
@@ -60,6 +69,10 @@ pub(crate) struct Goal {
     pub expected: BTreeSet<String>,
     /// The change is about these primitives, so a failure that keeps them down counts even if it is older.
     pub subjects: BTreeSet<String>,
+    /// Everything that was up has to be up again, as after a relocation.
+    pub keeps_services: bool,
+    /// The user has accepted the outage of these resources.
+    pub given_up: BTreeSet<String>,
 }
 
 impl Goal {
@@ -67,7 +80,13 @@ impl Goal {
     /// it depends on a disabled one.
     fn is_spoiled_by(&self, problem: &Problem) -> bool {
         let is_stopped_on_purpose = problem.code == Code::ResourceStoppedOnPurpose;
-        is_outage(problem) || (is_stopped_on_purpose && self.expects(problem))
+        let counts = is_outage(problem) || (is_stopped_on_purpose && self.expects(problem));
+        counts && !self.given_up.contains(resource_of(problem))
+    }
+
+    /// Whether the change is about a resource, so that it does not matter whether that was down before.
+    pub(crate) fn concerns(&self, resource: &str) -> bool {
+        self.expected.contains(resource) || self.subjects.contains(resource)
     }
 
     /// Whether the resource of a problem is expected to be up.
@@ -83,6 +102,8 @@ struct Earlier<'a> {
     served: Load,
     /// The resources that had an outage.
     down: BTreeSet<String>,
+    /// Those of them that had failed.
+    broken: BTreeSet<String>,
 }
 
 impl Earlier<'_> {
@@ -91,8 +112,17 @@ impl Earlier<'_> {
         let assessment = Assessment::new(&upgraded, None, now());
 
         let outages = assessment.problems.iter().filter(|problem| is_outage(problem));
-        let down = outages.map(|problem| resource_of(problem).to_string()).collect();
-        Ok(Earlier { cib, served: Load::of(&assessment.cluster), down })
+        let down: BTreeSet<String> = outages.map(|problem| resource_of(problem).into()).collect();
+
+        let problems = &assessment.problems;
+        let mut broken = down.clone();
+        broken.retain(|id| has_failed(problems, id) || has_failed_probe(problems, id));
+        Ok(Earlier { cib, served: Load::of(&assessment.cluster), down, broken })
+    }
+
+    /// Whether a new failure of a resource can be blamed on the change.
+    fn is_blamed_for(&self, goal: &Goal, resource: &str) -> bool {
+        goal.concerns(resource) || !self.broken.contains(resource)
     }
 
     /// Whether an operation of this resource, or of a primitive inside it, has failed since the change.
@@ -127,15 +157,17 @@ impl<'a> Observation<'a> {
     /// An outage of a resource that has failed since the change, or of an expected one that has failed at any time.
     fn failed_outage(&self, goal: &Goal) -> Option<&'a Problem> {
         self.outage_of(|resource| {
-            self.earlier.has_failed_since(&self.cib, self.problems, resource)
+            let has_failed_anew = self.earlier.has_failed_since(&self.cib, self.problems, resource);
+            (has_failed_anew && self.earlier.is_blamed_for(goal, resource))
                 || (goal.expected.contains(resource) && has_failed(self.problems, resource))
         })
     }
 
     /// An outage of a resource whose probe has failed since the change.
-    fn outage_after_failed_probe(&self) -> Option<&'a Problem> {
+    fn outage_after_failed_probe(&self, goal: &Goal) -> Option<&'a Problem> {
         self.outage_of(|resource| {
             has_failed_probe(self.problems, resource)
+                && self.earlier.is_blamed_for(goal, resource)
                 && self.earlier.is_failure_new(&self.cib, resource)
         })
     }
@@ -153,7 +185,7 @@ impl<'a> Observation<'a> {
 
 /// What a wait remembers from one observation to the next.
 struct Wait {
-    deadline: Instant,
+    deadline: Deadline,
     /// When the wait first found outages that no failure explains.
     idle_since: Option<Instant>,
     /// Whether a promotion score would end an outage. This needs a prediction, so it is computed at most once.
@@ -253,63 +285,64 @@ pub(crate) fn with_way_back(error: Error, way_back: Option<String>) -> Error {
 }
 
 impl Client<'_> {
-    /// The wait that `-w` asks for. Fails after a shortfall or a grave setback: a failed stop, or a fenced member.
-    pub(crate) fn await_goal(&mut self, before: &Element, goal: &Goal) -> Result<()> {
-        in_force(self.await_outcome(before, goal, WAIT)?)?;
-        self.report_setbacks(before)
-    }
-
-    /// Waits until the cluster is idle after a change of the CIB `before`, and then for a promotion that may still
-    /// bring a resource up. The module's header has the steps.
-    ///
-    /// Returns the reason if a resource is down, and `None` if the change has succeeded.
-    ///
-    /// # Errors
-    /// Those of [`wait`](Self::wait).
-    pub fn await_shortfall(
+    /// Like [`await_outcome`](Self::await_outcome), for a change after which some resources have to be up.
+    pub(crate) fn await_shortfall(
         &mut self,
-        before: &Element,
+        before: &Before,
         expected: &BTreeSet<String>,
-        timeout: Duration,
+        deadline: Deadline,
     ) -> Result<Option<Reason>> {
-        let goal = Goal { expected: expected.clone(), subjects: BTreeSet::new() };
-        self.await_outcome(before, &goal, timeout)
+        let goal = Goal { expected: expected.clone(), ..Goal::default() };
+        self.await_outcome(before, &goal, deadline)
     }
 
-    /// Like [`await_shortfall`](Self::await_shortfall), for any goal.
-    fn await_outcome(
+    /// Waits for the outcome of a change; the module's header has the steps. Returns why it has failed, if it has.
+    pub(crate) fn await_outcome(
+        &mut self,
+        before: &Before,
+        goal: &Goal,
+        deadline: Deadline,
+    ) -> Result<Option<Reason>> {
+        if let Some(shortfall) = self.await_resources(before, goal, deadline)? {
+            return Ok(Some(shortfall));
+        }
+        if let Some(silence) = self.await_answers(before, goal)? {
+            return Ok(Some(silence));
+        }
+        Ok(before.new_impairment(self.access, goal))
+    }
+
+    /// Waits until the cluster is idle, and then for a promotion that may still bring a resource up.
+    fn await_resources(
         &mut self,
         before: &Element,
         goal: &Goal,
-        timeout: Duration,
+        deadline: Deadline,
     ) -> Result<Option<Reason>> {
-        let deadline = Instant::now() + timeout;
         let mut wait =
             Wait { deadline, idle_since: None, would_score_help: None, has_found_held_down: false };
 
         loop {
-            // Even after the deadline, the cluster gets one polling interval to report that it is idle.
-            let time_left = deadline.saturating_duration_since(Instant::now());
-            self.wait(time_left.max(POLL))?;
+            self.await_idle(before, &mut wait.deadline)?;
             let problems = self.current_problems()?;
 
             // An attribute that an agent has set may have started the next transition since the cluster was idle.
             let is_starting = problems.iter().any(|problem| problem.code == Code::ResourceStarting);
-            if is_starting && Instant::now() < deadline && !self.access.state(None)?.idle {
+            if is_starting && !wait.deadline.has_expired() && !self.access.state(None)?.idle {
                 continue;
             }
 
             let outages: Vec<&Problem> =
                 problems.iter().filter(|problem| goal.is_spoiled_by(problem)).collect();
             if outages.is_empty() {
-                return self.await_answers(before);
+                return Ok(None);
             }
 
             let earlier = Earlier::read(before)?;
             let observation =
                 Observation { earlier, cib: self.cib()?, problems: &problems, outages };
             match self.judge_outages(&observation, goal, &mut wait)? {
-                Decision::Reached => return self.await_answers(before),
+                Decision::Reached => return Ok(None),
                 Decision::Shortfall(reason) => return Ok(Some(reason)),
                 Decision::AwaitPromotion => std::thread::sleep(POLL),
                 Decision::ObserveAgain => {}
@@ -341,7 +374,8 @@ impl Client<'_> {
         }
 
         // Step 3.
-        if let Some(problem) = expected_outage {
+        let lost_service = observation.interrupted_outage().filter(|_| goal.keeps_services);
+        if let Some(problem) = expected_outage.or(lost_service) {
             return Ok(Decision::Shortfall(reason(problem)));
         }
 
@@ -367,7 +401,7 @@ impl Client<'_> {
         observation: &Observation<'a>,
         goal: &Goal,
     ) -> Result<Option<&'a Problem>> {
-        if let Some(problem) = observation.outage_after_failed_probe() {
+        if let Some(problem) = observation.outage_after_failed_probe(goal) {
             return Ok(Some(problem));
         }
         self.held_down_by_failure(observation, goal)
@@ -395,7 +429,7 @@ impl Client<'_> {
             wait.would_score_help = Some(self.would_score_end_outage(observation)?);
         }
 
-        if Instant::now() >= wait.deadline {
+        if wait.deadline.has_expired() {
             return Ok(false);
         }
         if is_expected_down {
@@ -437,9 +471,6 @@ impl Client<'_> {
     /// | --- | --- |
     /// | served | failed operations, replicas that cannot be promoted, lost or fenced nodes |
     /// | no outage, or any state for one of [`Goal::subjects`] | failed operations |
-    /// | outage | failed operations and such replicas, if their repair would not have helped before the change |
-    ///
-    /// A resource can match several rows. They are tried in this order, and the first outage found is returned.
     fn held_down_by_failure<'a>(
         &mut self,
         observation: &Observation<'a>,
@@ -469,13 +500,7 @@ impl Client<'_> {
         });
         let repairable =
             ended_by_repair(&predictor, &current, &new_or_subject, Repair::Operations)?;
-        if let Some(&problem) = repairable.first() {
-            return Ok(Some(problem));
-        }
-
-        // A resource that was down before: only a failure on a node that the change has made available counts.
-        let was_down = outages_of(&down, |resource| earlier.down.contains(resource));
-        newly_repairable(&predictor, earlier.cib, &current, &was_down)
+        Ok(repairable.first().copied())
     }
 
     /// Warns of the setbacks since the CIB `before`, even if the cluster has recovered from them. Fails after a grave
@@ -519,7 +544,7 @@ impl Client<'_> {
         if !self.access.is_live() || problems::require_status(&cib).is_err() {
             return Ok(Vec::new());
         }
-        Ok(problems::of_document(&cib, self.access)?)
+        Ok(problems::without_predictions(&cib, self.access)?)
     }
 
     /// Fails if one of these primitives does not run. A hold can cause that without an outage.
@@ -558,39 +583,12 @@ fn outages_of<'a>(outages: &[&'a Problem], condition: impl Fn(&str) -> bool) -> 
     outages.iter().copied().filter(|problem| condition(resource_of(problem))).collect()
 }
 
-/// An outage that some repair ends after the change, but would not have ended in the CIB `before` it.
-///
-/// The change has then offered the resource a node on which it has failed, or whose replica cannot be promoted. For
-/// example, it has failed on A, and the change ends the standby of A. A repair of A helps only after that.
-fn newly_repairable<'a>(
-    predictor: &Predictor<'_>,
-    before: &Element,
-    current: &Element,
-    outages: &[&'a Problem],
-) -> Result<Option<&'a Problem>> {
-    let repairs_of_single_nodes = nodes_with_failures(current).map(Repair::OperationsOn);
-
-    for repair in repairs_of_single_nodes.chain([Repair::OperationsAndReplicas]) {
-        let repairable = ended_by_repair(predictor, current, outages, repair)?;
-        if repairable.is_empty() {
-            continue;
-        }
-
-        let served_if_repaired_before = predictor.load_after(before, repair)?;
-        let is_new = |problem: &&Problem| !served_if_repaired_before.serves(resource_of(problem));
-        if let Some(problem) = repairable.into_iter().find(is_new) {
-            return Ok(Some(problem));
-        }
-    }
-    Ok(None)
-}
-
 /// The outages that are predicted to end after a repair. Without outages, the predictor is not run.
 fn ended_by_repair<'a>(
     predictor: &Predictor<'_>,
     cib: &Element,
     outages: &[&'a Problem],
-    repair: Repair<'_>,
+    repair: Repair,
 ) -> Result<Vec<&'a Problem>> {
     if outages.is_empty() {
         return Ok(Vec::new());

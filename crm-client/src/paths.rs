@@ -41,3 +41,9 @@ pub fn run() -> PathBuf {
 pub fn postponed_import() -> PathBuf {
     run().join("postponed-import")
 }
+
+/// Whether this machine has neither a cluster.conf nor a file of Corosync, which the daemon would adopt.
+pub fn is_in_no_cluster() -> bool {
+    matches!(cluster_conf().try_exists(), Ok(false))
+        && !std::path::Path::new("/etc/corosync/corosync.conf").exists()
+}

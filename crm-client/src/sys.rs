@@ -17,6 +17,11 @@ pub fn interrupted() -> bool {
     INTERRUPTED.load(Ordering::SeqCst)
 }
 
+/// Forgets a Ctrl-C that has been acted on, so that it does not end the next wait too.
+pub fn acknowledge_interrupt() {
+    INTERRUPTED.store(false, Ordering::SeqCst);
+}
+
 /// While it lives, Ctrl-C is noted and does not end the process. Programs that are started
 /// meanwhile end by it as ever.
 pub struct Interrupts {

@@ -66,11 +66,8 @@ pub fn start_local(session: &mut Session, wait_for_all: bool) -> Outcome {
     if session.access.is_live() && session.access.state(None).is_ok() {
         return start_here(session);
     }
-    // The service manager would skip the unit without an error. The daemon adopts the file of Corosync.
-    let conf = crm_client::paths::cluster_conf();
-    if matches!(conf.try_exists(), Ok(false))
-        && !std::path::Path::new("/etc/corosync/corosync.conf").exists()
-    {
+    // The service manager would skip the unit without an error.
+    if crm_client::paths::is_in_no_cluster() {
         return Err(not_in_cluster());
     }
     if !wait_for_all {

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crm_client::failure::{Failure, Outcome};
 use crm_language::message::{Message, Place, Source};
-use crm_language::{Content, Line, Word, lines, without_secrets};
+use crm_language::{Content, Kind, Line, Word, lines, without_secrets};
 
 use crate::command::{Action, Call, Command};
 use crate::level::Level;
@@ -42,9 +42,10 @@ impl Session {
                     words.pop();
                     self.printer.json = true;
                 }
-                let whole = words.first().map(|w| w.span.clone()).unwrap_or_default();
+                // A message needs the line of a file, but no mark under a command that has just been typed.
+                let first = words.first().filter(|_| source.name.is_some());
                 if let Err(failure) = self.execute(&words, source) {
-                    self.report(failure, place(whole));
+                    self.report(failure, first.and_then(|word| place(word.span.clone())));
                 }
                 self.printer.json = json;
             }
@@ -104,6 +105,7 @@ impl Session {
                 self.printer.print(&text);
                 return Ok(false);
             }
+            self.refuse_command_of_top_level(rest, source)?;
             let command = self.resolve(name, source)?;
             if let Action::Level(level) = command.action {
                 self.levels.push(level);
@@ -129,6 +131,7 @@ impl Session {
             if let Action::Entry(level, _) = command.action
                 && arguments.is_empty()
                 && self.interactive
+                && self.level() == Level::Root
             {
                 // What it prints is an overview; the commands behind it are there for whoever wants more.
                 self.levels.push(level);
@@ -251,8 +254,44 @@ impl Session {
         outcome
     }
 
+    /// `resource` and `node` are levels, but in `configure` they begin statements.
+    fn refuse_command_of_top_level(&mut self, words: &[Word], source: &Rc<Source>) -> Outcome {
+        let [first, second, ..] = words else { return Ok(()) };
+        let Some(level) = Level::from_name(&first.text) else { return Ok(()) };
+
+        let is_statement =
+            self.level() == Level::Configure && Kind::from_keyword(&first.text).is_some();
+        let is_named = |command: &Command| {
+            let mut names = [command.name]
+                .into_iter()
+                .chain(command.aliases.iter().chain(command.old).copied());
+            names.any(|name| name == second.text)
+        };
+        if !is_statement || !level.commands().iter().any(is_named) {
+            return Ok(());
+        }
+        if level == Level::Node && editor::open(self)?.now.has_node(&second.text) {
+            return Ok(());
+        }
+
+        let (first, second, span) = (&first.text, &second.text, first.span.start..second.span.end);
+        let text = format!(
+            "'{first} {second}' is a command of the top level; here it would define a {first} named {second}"
+        );
+        let place = Place { source: source.clone(), span };
+        Err(Message::error(text).at(Some(place)).help("leave 'configure' with 'up' first").into())
+    }
+
     fn resolve(&mut self, name: &Word, source: &Rc<Source>) -> Result<&'static Command, Failure> {
         let level = self.level();
+        if name.text == "crm" {
+            let place = Place { source: source.clone(), span: name.span.clone() };
+            let message = Message::error("Unknown command 'crm'").at(Some(place));
+            return Err(message
+                .help("this is already the shell of crm, so leave that word out")
+                .into());
+        }
+
         let found = table::find(level, &name.text, self.interactive);
         // It reads the cluster and leaves uncommitted changes alone, so every level may use it.
         if matches!(found, table::Found::Guess(_) | table::Found::None(_))

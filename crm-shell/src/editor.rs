@@ -5,11 +5,12 @@ mod steps;
 
 use std::rc::Rc;
 
+use crm_client::Before;
 use crm_client::access::shadow;
 use crm_client::failure::{Failure, Outcome};
 use crm_client::predict::{Outlook, Predictor, Snapshot};
 use crm_core::cib::Element;
-use crm_core::model::properties::name::VERSION;
+use crm_core::model::properties::name::{INFRASTRUCTURE, VERSION};
 use crm_core::rules::Moment;
 use crm_language::configuration::{Configuration, Consequence};
 use crm_language::draft::{self, Editing, Verdict};
@@ -102,7 +103,7 @@ fn convert_old_properties(session: &mut Session, statement: &mut Statement) -> O
         open(session)?.now.schema(),
         legacy::replaced_properties(&statement.element).next().is_some(),
     );
-    let converts = is_dump && session.interactive
+    let converts = is_dump && (session.interactive || session.access.is_live())
         || is_replaced && (session.access.is_live() || schema >= SchemaVersion(4, 0));
     if !converts || schema < SchemaVersion(3, 0) {
         return Ok(());
@@ -110,8 +111,11 @@ fn convert_old_properties(session: &mut Session, statement: &mut Statement) -> O
     let (defaults, changes) = legacy::todays_properties(std::iter::once(&mut *statement));
     changes.into_iter().for_each(|change| session.note(change));
     if is_dump && session.access.is_live() {
-        statement.element.retain(|pair| pair.attr("name") != Some(VERSION));
-        session.note(format!("property {VERSION} is left out: the cluster writes it itself"));
+        let own = [VERSION, INFRASTRUCTURE];
+        statement.element.retain(|pair| pair.attr("name").is_none_or(|name| !own.contains(&name)));
+        session.note(format!(
+            "{VERSION} and {INFRASTRUCTURE} are left out: the cluster writes them itself"
+        ));
     }
     for (kind, name, value) in defaults {
         let pair = Element::new("nvpair").with("name", name).with("value", value);
@@ -254,7 +258,7 @@ fn write(
     editor: &Editor,
     previous: Option<&Step>,
     step: &Step,
-) -> Result<Element, Failure> {
+) -> Result<Before, Failure> {
     let submitted = with_client(session, |client| {
         client.settings.wait |= step.is_awaited;
         match previous {
@@ -271,7 +275,7 @@ fn write(
     Ok(before)
 }
 
-fn await_step(session: &mut Session, step: &Step, before: &Element) -> Outcome {
+fn await_step(session: &mut Session, step: &Step, before: &Before) -> Outcome {
     Ok(with_client(session, |client| {
         client.settings.wait |= step.is_awaited;
         client.await_change(before)

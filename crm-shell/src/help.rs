@@ -105,8 +105,8 @@ pub fn command(level: Level, command: &Command) -> String {
     if !command.help.is_empty() {
         out.push_str(&format!("\n{}\n", command.help));
     }
-    if let Some(examples) = examples::of(level, command.name) {
-        out.push_str(&format!("\nExamples:\n{}", indented(examples, 2)));
+    if let Some(lesson) = examples::of(level, command.name) {
+        out.push_str(&format!("\n{}\n\nExamples:\n{}", lesson.text, indented(lesson.examples, 2)));
     }
     if let Action::Absent(why) = command.action {
         out.push_str(&format!("\nNot available: {why}\n"));
@@ -184,8 +184,12 @@ pub fn reference() -> String {
                 out.push_str(&format!(". {}", markdown(c.help)));
             }
             out.push('\n');
-            if let Some(examples) = examples::of(*l, c.name) {
-                out.push_str(&format!("  ```text\n{}  ```\n", indented(examples, 2)));
+            if let Some(lesson) = examples::of(*l, c.name) {
+                let text = format!("{}\n\n{}", lesson.text, lesson.examples);
+                out.push_str(&format!(
+                    "  ```text\n{}  ```\n",
+                    indented(&text, 2).replace("  \n", "\n")
+                ));
             }
         }
     }
@@ -232,8 +236,12 @@ pub fn manual(level: Level, usage: &str) -> String {
         for line in c.help.lines() {
             out.push_str(&format!(".br\n{}\n", troff(line)));
         }
-        if let Some(examples) = examples::of(level, c.name) {
-            out.push_str(&format!(".nf\n{}\n.fi\n", troff(examples)));
+        if let Some(lesson) = examples::of(level, c.name) {
+            out.push_str(&format!(
+                ".nf\n{}\n\n{}\n.fi\n",
+                troff(lesson.text),
+                troff(lesson.examples)
+            ));
         }
     }
     let others = Level::ALL.iter().filter(|l| **l != level);

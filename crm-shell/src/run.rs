@@ -168,11 +168,7 @@ fn enter(session: &mut Session, given: &[String]) -> bool {
     match read {
         Ok(words) => {
             if let Err(failure) = session.execute(&words, &source) {
-                let place = words.first().map(|w| crm_language::message::Place {
-                    source: source.clone(),
-                    span: w.span.clone(),
-                });
-                session.report(failure, place);
+                session.report(failure, None);
             }
         }
         Err(_) => session.report("syntax: a quote is never closed".into(), None),

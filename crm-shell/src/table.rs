@@ -123,6 +123,9 @@ pub fn find(level: Level, word: &str, guess: bool) -> Found {
 pub fn advice_instead_of(level: Level, word: &str) -> Option<&'static str> {
     Some(match (level, word) {
         (Level::Resource, "delete" | "remove") => "'configure delete ID' deletes a resource",
+        (Level::Resource, "reload") => {
+            "'resource restart ID' makes it read its files again; a unit can also get 'systemctl reload' on its node"
+        }
         (Level::Resource | Level::Configure, "ungroup") => {
             "'configure delete GROUP' dissolves a group, and its members keep running"
         }

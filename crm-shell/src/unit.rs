@@ -151,8 +151,11 @@ fn guard(cluster: &mut dyn Access, printer: &mut Printer) {
     let ends_quorum = takes_the_quorum(cluster, &state).unwrap_or(false);
     let shutdown = Planned::Shutdown { node: &state.local_node, ends_quorum };
 
-    let outcome =
-        Client::new(cluster).with_observer(&mut Journal(printer)).guard(shutdown, DATA_WITHIN);
+    // The readiness checks are not repeated: their results could only change a warning.
+    let mut journal = Journal(printer);
+    let mut client = Client::new(cluster).with_observer(&mut journal);
+    let objections = client.objections(shutdown, DATA_WITHIN);
+    let outcome = objections.and_then(|objections| client.overrule(shutdown, &objections));
     if let Err(reason) = outcome {
         printer.say(&Message::warning(format!("stopping although {reason}")));
     }

@@ -31,6 +31,7 @@ const SCENES: &[Scene] = &[
     scene("a_common_cause_costs_one_move_and_ends_without_a_person", common_cause),
     scene("a_check_that_the_service_fails_is_refused", refusal),
     scene("a_restart_succeeds_only_with_an_answer", restart),
+    scene("a_standby_is_taken_back_if_the_service_does_not_answer", standby),
     scene("a_group_takes_the_primary_of_its_data_along", stack),
     scene("a_clone_is_not_asked_through_the_address_of_one_instance", cloned),
     scene("the_second_crash_moves_the_service", crashes),
@@ -157,6 +158,20 @@ fn restart(s: &Stage) -> Result<(), Failed> {
 
     s.sh("n1", "crm resource cleanup shop 2> /srv/said && ! grep nothing /srv/said")?;
     until(s, "! crm status | grep node-avoided")
+}
+
+fn standby(s: &Stage) -> Result<(), Failed> {
+    up(s)?;
+    s.sh("n1", SET_CHECK)?;
+    s.sh("n1", "crm configure op_defaults timeout=10s")?;
+
+    s.sh("n2", "echo 81 > /srv/port")?;
+    refuses(s, "n1", "crm -w node standby n1", "the standby of n1 was taken back")?;
+    prints(s, "n1", "crm status", "Services up")?;
+    prints(s, "n1", "crm resource locate web", "n1")?;
+
+    s.sh("n2", "echo 80 > /srv/port && crm -w resource cleanup shop && crm -w node standby n1")?;
+    prints(s, "n1", "crm resource locate web", "n2")
 }
 
 fn cloned(s: &Stage) -> Result<(), Failed> {

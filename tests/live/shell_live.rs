@@ -290,7 +290,7 @@ fn moves(stage: &Stage) -> Result<(), Failed> {
     // A move that fails leaves nothing that would repeat it after the cleanup.
     stage.sh("p1", &format!("crm -w resource param slow set fail_start_on {from}"))?;
     t.line(&format!("resource move slow {from} --wait"))?;
-    t.expect("is withdrawn")?;
+    t.expect("was taken back")?;
     t.prompt("# ")?;
     let left = stage.sh("p1", "crm configure show")?;
     check(!left.contains("cli-prefer"), &left)?;

@@ -24,6 +24,8 @@ pub struct Obstacle {
     pub reason: String,
     /// What to do.
     pub remedy: String,
+    /// A start there is known to fail, as when the server rejects its configuration.
+    pub is_conclusive: bool,
 }
 
 /// A running instance whose monitor reports that a takeover would lose data, or a part of the service.

@@ -12,6 +12,7 @@ pub const UNRECORDED: Ms = 1_000;
 const TIMED: [&str; 6] = ["start", "stop", "promote", "demote", "migrate_to", "migrate_from"];
 
 /// The longest recorded duration of each operation, by primitive.
+#[derive(Clone)]
 pub struct Durations(BTreeMap<Name, BTreeMap<String, Ms>>);
 
 impl Durations {

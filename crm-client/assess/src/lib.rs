@@ -12,6 +12,7 @@ mod dates;
 mod defects;
 mod devices;
 mod durations;
+mod excerpts;
 mod fault;
 mod fencing;
 mod hazards;

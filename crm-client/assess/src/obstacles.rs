@@ -76,7 +76,7 @@ fn unfit_takeovers(cluster: &Cluster, unfit: &Unfit) -> Vec<(Obstacle, Element)>
         };
 
         let Unfit { node, reason, remedy, .. } = unfit.clone();
-        Some((Obstacle { resource, node, reason, remedy }, constraint))
+        Some((Obstacle { resource, node, reason, remedy, is_conclusive: false }, constraint))
     };
     cluster.top.iter().filter(|&&top| !cluster[top].orphan).filter_map(takeover).collect()
 }
@@ -201,7 +201,8 @@ fn stale_copies(cluster: &Cluster, top: RscIx, reported: &[StaleCopy]) -> Vec<(O
         };
 
         let ban = ban(&cluster[top].xml_id, node).with("role", "Master");
-        Some((Obstacle { resource: id.to_string(), node: node.into(), reason, remedy }, ban))
+        let resource = id.to_string();
+        Some((Obstacle { resource, node: node.into(), reason, remedy, is_conclusive: false }, ban))
     };
 
     let secondaries = leaves.iter().filter(|&&leaf| cluster[leaf].role != Role::Promoted);

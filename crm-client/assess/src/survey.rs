@@ -9,6 +9,7 @@ use std::thread;
 use crm_core::cib::Element;
 
 use crate::baseline::Baseline;
+use crate::excerpts::Excerpts;
 use crate::fault::Fault;
 use crate::report::{Cause, Finding, Impact, Report, Scenario, ServiceSummary, Verdict};
 use crate::rules::Settings;
@@ -125,8 +126,13 @@ pub fn assess(baseline: &Baseline, scope: &Scope, progress: Progress<'_>) -> Res
     let losses: Vec<(&Baseline, Fault)> = losses.collect();
     let pair_count = if scope.pairs { pairs(&faults).count() } else { 0 };
     let runner = Runner::new(faults.len() + losses.len() + pair_count, progress);
+    let excerpts = Excerpts::of(baseline)?;
     let single = |fault: &Fault| {
-        baseline.simulate_for(std::slice::from_ref(fault), &|i| is_chosen(&i.service)).map(Some)
+        let is_wanted = |impact: &Impact| is_chosen(&impact.service);
+        match excerpts.simulate(fault, &is_wanted)? {
+            None => baseline.simulate_for(std::slice::from_ref(fault), &is_wanted).map(Some),
+            restart => Ok(restart),
+        }
     };
     let (mut scenarios, _) = runner.run(faults.iter(), usize::MAX, single)?;
     let singles = scenarios.len();

@@ -331,6 +331,7 @@ fn a_missing_fence_agent_is_not_blamed_on_constraints() {
         node: "n2".into(),
         reason: "n2 lacks fence_x".into(),
         remedy: "install it on n2".into(),
+        is_conclusive: true,
     };
     let settings = Settings { obstacles: vec![missing], ..layout.settings() };
 

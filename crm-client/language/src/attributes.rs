@@ -181,7 +181,10 @@ pub fn valued_pairs(
             if let Some((name, "")) = next.text.split_once('=')
                 && !next.quoted
             {
-                return fail(rest, format!("expected a value after '{name}='"));
+                return fail(
+                    rest,
+                    format!("expected a value after '{name}='; 'delete {name}' removes one"),
+                );
             }
             match pair(section, ends)(rest) {
                 Ok((after, pair)) => {

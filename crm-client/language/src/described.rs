@@ -58,6 +58,17 @@ pub struct Described {
 }
 
 impl Described {
+    /// The same as an agent would describe it.
+    pub fn as_parameter(&self) -> crate::agents::Parameter {
+        crate::agents::Parameter {
+            name: self.name.clone(),
+            kind: self.content(Release::default()).0.into(),
+            default: Some(self.default.clone()).filter(|default| !default.is_empty()),
+            short: self.about.clone(),
+            ..Default::default()
+        }
+    }
+
     fn of(property: &Property) -> Described {
         let default = match property.name {
             "dc-version" => "none",

@@ -177,3 +177,8 @@ pub const IMPORT: &[Property] = &[
         "the hosts that imported this group from an unusual path, with that path",
     ),
 ];
+
+/// Whether the cluster reads a meta attribute of this name, on any kind of resource.
+pub fn is_known(name: &str) -> bool {
+    [RESOURCE, CLONE, GROUP].into_iter().flatten().any(|attribute| attribute.name == name)
+}

@@ -10,6 +10,7 @@ use super::attributes::{
     section, sections,
 };
 use super::input::{Class, Expect, Input, Res, fail, fail_at, keyword, must, word};
+use super::slips;
 use super::statement::{References, Statement, new_id, reference, resource_name};
 use super::token::Word;
 use super::vocabulary::{
@@ -205,6 +206,14 @@ fn late<'a, T>(start: &Input<'a>, here: &Input<'a>, key: &str, own: &Element) ->
         };
     }
     let first = names().next().unwrap_or_default();
+    if let Some([previous, word]) = start.rest().windows(2).find(|pair| pair[1].text == first) {
+        let slip = slips::explain_stray(previous, word);
+        return fail_at(slip.span, format!("{}; {}", slip.text, slip.help), Vec::new());
+    }
+    if slips::is_only_meta(first) {
+        return fail(*here, format!("{first} is a meta attribute; write 'meta' before it"));
+    }
+
     let message = format!(
         "Attribute order error: {key}= is the operation's own and must stand before '{first}', \
          which goes to the agent"

@@ -40,6 +40,13 @@ fn no_daemon(socket: &std::path::Path, reason: &str) -> String {
              'crm status' on a member shows why it is offline"
         );
     }
+    if crate::paths::is_in_no_cluster() {
+        return format!(
+            "the cluster is not running on this node, and there is no {}; 'crm cluster init' creates a cluster, and \
+             'crm cluster join' joins one",
+            crate::paths::cluster_conf().display()
+        );
+    }
     format!("the cluster is not running on this node ({cause}); start it with 'crm cluster start'")
 }
 

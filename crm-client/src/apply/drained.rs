@@ -52,7 +52,7 @@ fn remnants(cluster: &Cluster, nodes: &[String]) -> Vec<Remnant> {
 
 impl Client<'_> {
     /// Reads the current state of the nodes and resources.
-    pub(super) fn cluster(&mut self) -> Result<Cluster> {
+    pub(crate) fn cluster(&mut self) -> Result<Cluster> {
         Ok(as_it_is(&self.cib()?)?)
     }
 

@@ -5,6 +5,7 @@ mod handover;
 mod maintenance;
 mod moves;
 mod nodes;
+mod relocation;
 mod resources;
 mod restart;
 mod revert;
@@ -12,18 +13,23 @@ mod tickets;
 mod values;
 mod way_back;
 
+use std::collections::BTreeSet;
+
 use crm_core::cib::Element;
+use crm_core::model::change;
 use crm_language::without_secrets;
 
+pub use relocation::Relocation;
 pub use revert::Reversion;
 pub use values::value_owner;
 
 use crate::action::{Action, DRAINED, Scope, ValueSet, drained_servers};
 use crate::client::{Client, WAIT};
 use crate::commit::Terms;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::guard::Planned;
-use crate::outcome::{Goal, primitives_of, with_way_back};
+use crate::outcome::{Before, Deadline, Goal, in_force, primitives_of, with_way_back};
+use crate::predict::Cost;
 
 /// What an action returns besides its messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,24 +60,51 @@ impl Client<'_> {
                 terms.note.command = format!("crm {line}");
             }
         }
-        self.guard(Planned::Action(action), WAIT)?;
+        let cost = self.guard(Planned::Action(action), WAIT)?;
 
-        let before = self.awaits(action).then(|| self.cib()).transpose()?;
-        let applied = self.carry_out(action, terms)?;
-        if let (Action::Standby { nodes, .. }, None) = (action, &before) {
-            self.warn_of_unmanaged(nodes);
-        }
-        if let Some(before) = &before {
-            self.await_action(action, before, terms)
-                .map_err(|error| with_way_back(error, way_back::advice(action, before)))?;
-        }
-        if let Action::Online(nodes) = action {
-            self.check_online(nodes, before.is_some())?;
+        let is_awaited = self.awaits(action);
+        let applied = if is_awaited {
+            self.carry_out_and_wait(action, &cost, terms)?
+        } else {
+            self.carry_out(action, terms)?
+        };
+
+        match action {
+            Action::Standby { nodes, .. } if !is_awaited => self.warn_of_unmanaged(nodes),
+            Action::Start(names) if !is_awaited => self.warn_of_failures(names),
+            Action::Online(nodes) => self.check_online(nodes, is_awaited)?,
+            _ => {}
         }
         Ok(applied)
     }
 
-    fn carry_out(&mut self, action: &Action, terms: &mut Terms) -> Result<Applied> {
+    fn carry_out_and_wait(
+        &mut self,
+        action: &Action,
+        cost: &Cost,
+        terms: &mut Terms,
+    ) -> Result<Applied> {
+        let relocation = self.begin_relocation(action, cost)?;
+        let before = match &relocation {
+            Some(relocation) => relocation.before.clone(),
+            None => self.cib().map(|cib| self.before(cib))?,
+        };
+        let advise = |error| with_way_back(error, way_back::advice(action, &before));
+
+        let applied = self.carry_out(action, terms)?;
+        if let Some(relocation) = &relocation {
+            self.end_relocation(relocation, WAIT, terms)?;
+        }
+        // An outage that the user has accepted is no reason to take the action back, but it may still be a failure.
+        if relocation.as_ref().is_none_or(Relocation::gives_up_services) {
+            self.await_action(action, &before).map_err(advise)?;
+        }
+
+        self.conclude(action, &before, terms).map_err(advise)?;
+        Ok(applied)
+    }
+
+    pub(crate) fn carry_out(&mut self, action: &Action, terms: &mut Terms) -> Result<Applied> {
         let one = std::slice::from_ref;
         let mut applied = Applied::default();
         match action {
@@ -155,46 +188,53 @@ impl Client<'_> {
             }
     }
 
-    /// Waits for the outcome of an action on the CIB `before`.
-    fn await_action(&mut self, action: &Action, before: &Element, terms: &mut Terms) -> Result<()> {
-        let mut goal = Goal::default();
-        match action {
-            Action::Start(names) => goal.expected = primitives_of(before, names),
-            Action::Move { resource, node: Some(_), .. }
-            | Action::Cleanup(Scope { resource: Some(resource), .. })
-            | Action::Refresh(Scope { resource: Some(resource), .. }) => {
-                goal.subjects = primitives_of(before, std::slice::from_ref(resource));
-            }
-            Action::Undo(_) | Action::Rollback(_) => goal.expected = self.expected_since(before)?,
-            _ => {}
-        }
+    /// Waits for the outcome of an action that stays in force even if it fails.
+    fn await_action(&mut self, action: &Action, before: &Before) -> Result<()> {
+        let expected = match action {
+            Action::Start(names) => primitives_of(before, names),
+            Action::Undo(_) | Action::Rollback(_) => self.expected_since(before)?,
+            _ => BTreeSet::new(),
+        };
+        let goal = Goal { expected, subjects: subjects(action, before), ..Goal::default() };
+        in_force(self.await_outcome(before, &goal, Deadline::flexible(WAIT))?)?;
 
-        let outcome = self.await_goal(before, &goal);
-        if let Action::Move { resource, wait: true, .. } = action
-            && let Err(Error::Interrupted | Error::Access(_)) = outcome
-        {
-            self.warn(format!(
-                "the move continues, and its constraint stays until 'crm resource clear {resource}'"
-            ));
+        if let Action::Move { wait: true, .. } = action {
+            in_force(self.missed_target(action, before)?)?;
         }
-        if let Action::Move { resource, node: Some(node), wait: true, .. } = action
-            && let Err(Error::Failed(_)) = outcome
-        {
-            self.withdraw_move(before, resource, node, terms);
+        Ok(())
+    }
+
+    /// The last steps of an awaited action, once the services are up.
+    fn conclude(&mut self, action: &Action, before: &Element, terms: &mut Terms) -> Result<()> {
+        if let Action::Move { resource, node: Some(node), wait: true, .. } = action {
+            self.release(resource, node, terms)?;
         }
-        outcome?;
+        self.report_setbacks(before)?;
 
         match action {
             Action::Stop(names) => self.require_stopped(&primitives_of(before, names)),
             Action::Start(names) => self.require_started(&primitives_of(before, names)),
             Action::Standby { nodes, .. } => self.require_drained(nodes),
-            Action::Move { resource, node: Some(node), wait: true, .. } => {
-                self.arrive(before, resource, node, terms)
-            }
-            Action::Move { resource, node: Some(node), .. } => {
-                self.require_no_failed_arrival(before, resource, node)
-            }
             _ => Ok(()),
         }
+    }
+}
+
+/// The primitives that an action is meant to bring up, so that it fails if a failure keeps one of them down.
+fn subjects(action: &Action, cib: &Element) -> BTreeSet<String> {
+    match action {
+        Action::Restart(names) => primitives_of(cib, names),
+        Action::Move { resource, .. }
+        | Action::Ban { resource, .. }
+        | Action::Promote(resource)
+        | Action::Cleanup(Scope { resource: Some(resource), .. })
+        | Action::Refresh(Scope { resource: Some(resource), .. }) => {
+            primitives_of(cib, std::slice::from_ref(resource))
+        }
+        Action::Cleanup(_) | Action::Refresh(_) => {
+            let resources = cib.at(&["configuration", "resources"]).into_iter();
+            resources.flat_map(change::primitives).map(String::from).collect()
+        }
+        _ => BTreeSet::new(),
     }
 }

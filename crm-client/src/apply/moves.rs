@@ -1,18 +1,17 @@
 //! Moving and banning resources, and clearing the constraints that this leaves.
 
 use crm_core::cib::Element;
-use crm_core::model::status::{self, NodeState, history::base};
 use crm_language::configuration::Configuration;
 use crm_language::{Kind, SchemaVersion, World as _};
 
+use crate::action::Action;
 use crate::client::{Client, WAIT};
 use crate::commit::Terms;
-use crate::error::{Error, Reason, Result};
-use crate::outcome::{in_force, primitives_of};
+use crate::error::{Reason, Result};
 use crate::predict::{Effect, Predictor, Snapshot};
 use crate::resources::moves::{Lifetime, constraint, is_inherited, is_leftover, preference_id};
 use crate::resources::names::{
-    is_promotable, members, owner, require_node, require_resource, targets,
+    is_promotable, members, outermost, owner, require_node, require_resource, targets,
 };
 use crate::resources::places::Places;
 
@@ -74,7 +73,8 @@ impl Client<'_> {
                 let predictor = Predictor::new(this.access, &snapshot)?;
                 is_on(&predictor.settled(&predictor.configured(now.root()))?, &id, node, promoted)
             };
-            if wait && !arrives && !this.settings.force {
+            let must_arrive = wait || this.settings.wait && Places::of(cib).is_running(&id);
+            if must_arrive && !arrives && !this.settings.force {
                 let help = format!("'crm why {id} {node}' shows the reason; nothing was changed");
                 return Err(Reason::new(format!("{id} cannot move to {node} now"))
                     .help(help)
@@ -96,54 +96,29 @@ impl Client<'_> {
         Ok(())
     }
 
-    /// A resource that has failed on its target usually returns to its old node, so no outage shows that.
-    pub(super) fn require_no_failed_arrival(
+    /// Why the resource of a move is not on its target. Only a move with `wait` requires that of one that did not run.
+    pub(super) fn missed_target(
         &mut self,
+        action: &Action,
         before: &Element,
-        resource: &str,
-        node: &str,
-    ) -> Result<()> {
+    ) -> Result<Option<Reason>> {
+        let Action::Move { resource, node: Some(node), wait, .. } = action else { return Ok(None) };
         let configuration = Configuration::new(before);
         let id = owner(&configuration, resource);
         let promoted = moves_role(before, &configuration, &id, node);
 
-        let current = self.cib()?;
-        if is_on(&current, &id, node, promoted) {
-            return Ok(());
+        let is_required = *wait || Places::of(before).is_running(&id);
+        if !is_required || is_on(&self.cib()?, &id, node, promoted) {
+            return Ok(None);
         }
 
-        let parts = primitives_of(&current, &relatives(&configuration, &id));
-        let mut failures =
-            status::node_named(&current, node).into_iter().flat_map(NodeState::fail_counts);
-        let failed = failures.find(|(name, _)| parts.contains(base(name.resource)));
-        in_force(failed.map(|(name, _)| {
-            Reason::new(format!(
-                "{id} has not moved, because {} has failed on {node}",
-                name.resource
-            ))
-            .help(format!("'crm why {id} {node}' has the details"))
-        }))
+        let reason = Reason::new(format!("{id} has not moved to {node}"));
+        Ok(Some(reason.help(format!("'crm why {id} {node}' shows the reason"))))
     }
 
-    /// Checks that a resource runs on its target, and removes the constraint if it stays there without it.
-    pub(super) fn arrive(
-        &mut self,
-        before: &Element,
-        resource: &str,
-        node: &str,
-        terms: &mut Terms,
-    ) -> Result<()> {
-        let configuration = Configuration::new(before);
-        let id = &owner(&configuration, resource);
-        let promoted = moves_role(before, &configuration, id, node);
-
-        if !is_on(&self.cib()?, id, node, promoted) {
-            self.withdraw_move(before, resource, node, terms);
-            let help = format!("'crm why {id} {node}' shows the reason");
-            return Err(Error::Failed(
-                Reason::new(format!("{id} does not run on {node}")).help(help),
-            ));
-        }
+    /// Removes the constraint of a completed move, if the resource stays on its target without it.
+    pub(super) fn release(&mut self, resource: &str, node: &str, terms: &mut Terms) -> Result<()> {
+        let id = &owner(&Configuration::new(&self.cib()?), resource);
 
         match self.remove_idle_preference(id, terms)? {
             Some(effect) => self.warn(format!(
@@ -156,30 +131,27 @@ impl Client<'_> {
         if self.settings.wait { self.wait(WAIT) } else { Ok(()) }
     }
 
-    /// Removes the constraint of a move that has not reached its target. Otherwise the cleanup of the failure would
-    /// repeat the move, and interrupt the service once more. A forced move keeps its constraint.
-    pub(super) fn withdraw_move(
+    /// Gives the service of a resource the moves and bans that it has in the CIB `before`.
+    pub(super) fn restore_constraints(
         &mut self,
-        before: &Element,
         resource: &str,
-        node: &str,
+        before: &Element,
         terms: &mut Terms,
-    ) {
-        let configuration = Configuration::new(before);
-        let id = &owner(&configuration, resource);
-        let promoted = moves_role(before, &configuration, id, node);
+    ) -> Result<()> {
+        let earlier = Configuration::new(before);
+        let family = relatives(&earlier, resource);
+        let kept = leftovers(&earlier, &family, None);
 
-        let has_missed_target = self.cib().is_ok_and(|cib| !is_on(&cib, id, node, promoted));
-        let is_removed = has_missed_target
-            && !self.settings.force
-            && matches!(self.remove_idle_preference(id, terms), Ok(None));
-        if is_removed {
-            self.note(format!("the move of {id} is withdrawn, and no constraint is left behind"));
-        } else {
-            self.warn(format!(
-                "the constraint cli-prefer-{id} stays until 'crm resource clear {id}'"
-            ));
-        }
+        self.change(terms, |_, _, now| {
+            let mut added = leftovers(now, &family, None);
+            added.retain(|name| !kept.contains(name));
+            now.delete(&added)?;
+
+            for object in kept.iter().filter_map(|name| earlier.find(name)) {
+                now.put_constraint(object.element.clone());
+            }
+            Ok(())
+        })
     }
 
     /// Removes the constraint of a move, unless that would disturb a service. Returns that effect.
@@ -251,6 +223,10 @@ impl Client<'_> {
             let (mut removed, own) = (leftovers(now, &inside, node), leftovers(now, &owners, node));
             // The move of a member has moved the whole group. Its ban is a decision about that member.
             removed.retain(|name| this.settings.force || !is_ban(name) || own.contains(name));
+            // A constraint may name a node that has been removed since.
+            if let Some(node) = node.filter(|_| removed.is_empty()) {
+                require_node(now, node)?;
+            }
             now.delete(&removed)?;
             Ok((removed, leftovers(now, &around, node)))
         })?;
@@ -292,10 +268,7 @@ fn with_members(configuration: &Configuration, id: &str) -> Vec<String> {
 
 /// The outermost container of a resource and everything in it: a constraint on any of them moves it.
 fn relatives(configuration: &Configuration, id: &str) -> Vec<String> {
-    match configuration.find_resource(id).and_then(|object| object.parent?.id()) {
-        Some(parent) => relatives(configuration, parent),
-        None => with_members(configuration, id),
-    }
+    with_members(configuration, &outermost(configuration, id))
 }
 
 /// The constraints that moves and bans of these resources have left, optionally only those about one node.

@@ -16,8 +16,6 @@ pub(super) fn advice(action: &Action, before: &Element) -> Option<String> {
         Action::NodeMaintenance { nodes, on } => {
             (Action::NodeMaintenance { nodes: nodes.clone(), on: !on }, "reverts the change")
         }
-        // Such a move has withdrawn its constraint, or has warned that it stays.
-        Action::Move { node: Some(_), wait: true, .. } => return None,
         Action::Move { resource, node, .. } | Action::Ban { resource, node, .. } => (
             Action::Clear { resource: resource.clone(), node: node.clone() },
             "removes the constraint",

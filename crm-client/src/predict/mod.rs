@@ -5,7 +5,6 @@ mod commit;
 mod document;
 mod effect;
 pub mod environment;
-mod load;
 mod outages;
 mod outlook;
 mod repaired;
@@ -21,15 +20,15 @@ use crm_core::scheduler::{self, Input};
 use crate::access::{Access, AccessError};
 use crate::acl_filter::Filter;
 pub use crate::clock::now;
+pub(crate) use crate::load::Load;
 use crate::problems::{Daemon, as_planned};
 pub use crm_assess::{Fault, Place, Question};
 pub use document::{Snapshot, Trial, agents, as_it_is, document};
 pub use effect::Effect;
-pub(crate) use load::Load;
 pub(crate) use outages::Work;
-pub use outages::{Cost, Outage};
+pub use outages::{Basis, Cost, Outage};
 pub use outlook::{Instance, Outlook, Placement, Step};
-pub(crate) use repaired::{Repair, nodes_with_failures};
+pub(crate) use repaired::Repair;
 pub use why::{Explanation, why};
 
 /// Why there is no prediction.

@@ -10,14 +10,15 @@ use crm_api::trouble::Trouble;
 use crm_assess::{Cause, FailedTest, Obstacle, Prediction, Question, Settings};
 use crm_core::cib::Element;
 use crm_core::model::attributes::{AttributeChange, set_attribute};
-use crm_core::model::status::StatusMut;
+use crm_core::model::ownership::DRBD_CONSTRAINT;
+use crm_core::model::status::{self, StatusMut};
 use crm_core::scheduler::{self, Input};
 
 use super::document::document;
-use super::load::{Load, Loss};
-use super::{Error, Predictor};
+use super::{Error, Predictor, Repair};
 use crate::acl_filter::{Filter, hidden_resources};
 use crate::describe::node_list;
+use crate::load::{Load, Loss};
 use crate::problems::settings::no_device_fences;
 
 /// The most failed checks that one outage lists.
@@ -34,10 +35,27 @@ pub(crate) enum Work<'a> {
     },
     /// A constraint changes.
     Change(&'a Element),
+    /// A constraint moves these primitives to a node.
+    Move { changed: &'a Element, primitives: &'a BTreeSet<String>, node: &'a str },
     /// These resources are disabled. Their own services are meant to go down.
     Stop(&'a Element, &'a [String]),
     /// Resources are disabled, and enabled again once they have stopped.
     Restart(&'a Element),
+}
+
+/// Why an outage is expected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Basis {
+    /// The constraints allow none of the available nodes, so the outage is what the work asks for.
+    Configuration,
+    /// A node is available, but the service has failed there, or its copy of the data cannot be promoted.
+    Failure,
+    /// No other instance has a promotion score. Some agents set one only when the primary is demoted.
+    MissingScore,
+    /// A readiness check has proved that a start would fail.
+    ConclusiveCheck,
+    /// A readiness check has found a defect, with which a start may still succeed.
+    Check,
 }
 
 /// Services that would stay down for one cause.
@@ -47,8 +65,8 @@ pub struct Outage {
     pub services: Vec<String>,
     /// Why, and what to do. It is empty if the user may not read it.
     pub cause: Cause,
-    /// The scheduler would not even try to recover them. Otherwise the outage rests on checks of the nodes, which can be wrong.
-    pub is_certain: bool,
+    /// What the prediction rests on.
+    pub basis: Basis,
     /// Instances keep running, and none of them can be promoted.
     pub lacks_promotion: bool,
 }
@@ -72,6 +90,8 @@ pub struct Cost {
     pub outages: Vec<Outage>,
     /// Why the cluster could not start again what the work stops, if so.
     pub irreversible: Option<String>,
+    /// Why a start that the work asks for would fail, even if another node could then run the service.
+    pub failed_start: Option<Cause>,
 }
 
 /// A state in which the cluster has nothing left to do.
@@ -86,6 +106,7 @@ struct Settled {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Checks {
     Heeded,
+    OnlyConclusive,
     Ignored,
 }
 
@@ -111,7 +132,8 @@ impl Predictor<'_> {
         let before = simulation.settle(self.base(), Checks::Heeded)?;
         let after = simulation.carry_out(work, Checks::Heeded)?;
         let outages = simulation.outages(work, &before, &after)?;
-        let mut cost = Cost { outages, irreversible: None };
+        let failed_start = self.failed_start(work, &after.obstacles);
+        let mut cost = Cost { outages, irreversible: None, failed_start };
         cost.outages.iter_mut().for_each(|outage| self.hide(outage));
 
         if let Some(trouble) = troubles.iter().find(|trouble| prevents_starts(trouble)) {
@@ -120,6 +142,31 @@ impl Predictor<'_> {
             cost.irreversible = is_lost.then(|| trouble.to_string());
         }
         Ok(cost)
+    }
+
+    /// The conclusive obstacle on the node where a move or a restart is meant to start a resource.
+    fn failed_start(&self, work: Work<'_>, obstacles: &[Obstacle]) -> Option<Cause> {
+        let mut conclusive = obstacles.iter().filter(|obstacle| obstacle.is_conclusive);
+        let obstacle = conclusive.find(|obstacle| match work {
+            Work::Move { primitives, node, .. } => {
+                obstacle.node == node && primitives.contains(&obstacle.resource)
+            }
+            Work::Restart(_) => {
+                let cluster = scheduler::status(&Input::new(self.base(), self.settings.now));
+                let instances =
+                    cluster.resources.iter().filter(|it| *it.xml_id == *obstacle.resource);
+                let mut hosts = instances.flat_map(|instance| &instance.active_on);
+                hosts.any(|&node| *cluster[node].name == *obstacle.node)
+            }
+            Work::Drain { .. } | Work::Change(_) | Work::Stop(..) => false,
+        })?;
+
+        if !self.filter.shows_reasons() {
+            let reason = format!("a readiness check has failed on {}", obstacle.node);
+            return Some(Cause { reasons: vec![reason], remedies: Vec::new() });
+        }
+        let reasons = vec![obstacle.reason.clone()];
+        Some(Cause { reasons, remedies: vec![obstacle.remedy.clone()] })
     }
 
     fn hide(&self, outage: &mut Outage) {
@@ -139,6 +186,13 @@ impl Simulation<'_> {
         let mut cib = self.predictor.prepared(cib)?;
         let obstacles = match checks {
             Checks::Heeded => crm_assess::ban_unready_nodes(&mut cib, &self.settings),
+            Checks::OnlyConclusive => {
+                let mut obstacles = self.settings.obstacles.clone();
+                obstacles.retain(|obstacle| obstacle.is_conclusive);
+                let settings =
+                    Settings { now: self.settings.now, obstacles, ..Settings::default() };
+                crm_assess::ban_unready_nodes(&mut cib, &settings)
+            }
             Checks::Ignored => Vec::new(),
         };
 
@@ -166,7 +220,7 @@ impl Simulation<'_> {
                 StatusMut::new(&mut cib).set_quorum(false);
                 Ok(Settled { obstacles: drained.obstacles, ..self.settle(&cib, Checks::Ignored)? })
             }
-            Work::Change(changed) | Work::Stop(changed, _) => {
+            Work::Change(changed) | Work::Move { changed, .. } | Work::Stop(changed, _) => {
                 self.settle(&self.predictor.completed(changed), checks)
             }
             Work::Restart(changed) => {
@@ -200,17 +254,37 @@ impl Simulation<'_> {
             losses
         };
 
-        let all = losses(after);
-        if all.is_empty() || after.obstacles.is_empty() {
-            return Ok(explained(&all, after));
+        if losses(after).is_empty() {
+            return Ok(Vec::new());
         }
 
         let unchecked = self.carry_out(work, Checks::Ignored)?;
-        let mut outages = explained(&losses(&unchecked), &unchecked);
-        let is_listed =
-            |loss: &&Loss<'_>| outages.iter().any(|known| known.services.contains(&loss.part.name));
-        let doubted: Vec<&Loss<'_>> = all.iter().filter(|loss| !is_listed(loss)).collect();
-        outages.extend(blamed_on_checks(&doubted, &after.obstacles));
+        let repaired = self
+            .predictor
+            .load_of_repaired(&unchecked.prediction.cib, Repair::OperationsAndReplicas)?;
+        let chosen = before.load.losses(&repaired);
+        let is_chosen =
+            |loss: &Loss<'_>| chosen.iter().any(|other| other.part.name == loss.part.name);
+
+        let certain = losses(&unchecked);
+        let lacks_score = certain.iter().any(|loss| {
+            loss.is_demoted
+                && !is_chosen(loss)
+                && !is_promotion_ruled_out(&unchecked.prediction.cib, &loss.part.primitive)
+        });
+        let otherwise = if lacks_score { Basis::MissingScore } else { Basis::Failure };
+        let basis =
+            |loss: &Loss<'_>| if is_chosen(loss) { Basis::Configuration } else { otherwise };
+        let mut outages = explained(&certain, &unchecked, basis);
+
+        let proved = self.carry_out(work, Checks::OnlyConclusive)?;
+        for (state, basis) in [(&proved, Basis::ConclusiveCheck), (after, Basis::Check)] {
+            let mut further = losses(state);
+            further.retain(|loss| {
+                !outages.iter().any(|known| known.services.contains(&loss.part.name))
+            });
+            outages.extend(blamed_on_checks(&further, &state.obstacles, basis));
+        }
         Ok(outages)
     }
 }
@@ -224,11 +298,26 @@ fn services_of<'a>(cib: &'a Element, resources: &[String]) -> BTreeSet<&'a str> 
     tops.filter(is_named).filter_map(Element::id).collect()
 }
 
+/// Whether an agent or DRBD has forbidden the promotion of an instance.
+fn is_promotion_ruled_out(cib: &Element, primitive: &str) -> bool {
+    let attribute = format!("master-{primitive}");
+    let mut scores = status::node_states(cib).filter_map(|state| state.attribute(&attribute));
+
+    let constraints = cib.at(&["configuration", "constraints"]).into_iter();
+    let mut ids = constraints.flat_map(Element::children).filter_map(Element::id);
+
+    scores.any(|score| score.starts_with('-')) || ids.any(|id| id.starts_with(DRBD_CONSTRAINT))
+}
+
 /// Groups losses by the scheduler's explanation. Its remedies are left out, because they would take the work back.
-fn explained(losses: &[Loss<'_>], state: &Settled) -> Vec<Outage> {
+fn explained(
+    losses: &[Loss<'_>],
+    state: &Settled,
+    basis_of: impl Fn(&Loss<'_>) -> Basis,
+) -> Vec<Outage> {
     let mut outages: Vec<Outage> = Vec::new();
 
-    for Loss { part, is_demoted } in losses {
+    for loss @ Loss { part, is_demoted } in losses {
         if outages.iter().any(|outage| outage.services.contains(&part.name)) {
             continue;
         }
@@ -239,7 +328,8 @@ fn explained(losses: &[Loss<'_>], state: &Settled) -> Vec<Outage> {
                 plan.all_resources().filter(|&rsc| *plan[rsc].xml_id == *part.primitive);
             crm_assess::explain(plan, instances.collect(), *is_demoted).reasons
         });
-        match outages.iter_mut().find(|outage| outage.cause.reasons == reasons) {
+        let basis = basis_of(loss);
+        match outages.iter_mut().find(|it| it.cause.reasons == reasons && it.basis == basis) {
             Some(outage) => {
                 outage.services.push(part.name.clone());
                 outage.lacks_promotion |= is_demoted;
@@ -247,7 +337,7 @@ fn explained(losses: &[Loss<'_>], state: &Settled) -> Vec<Outage> {
             None => outages.push(Outage {
                 services: vec![part.name.clone()],
                 cause: Cause { reasons, remedies: Vec::new() },
-                is_certain: true,
+                basis,
                 lacks_promotion: *is_demoted,
             }),
         }
@@ -255,7 +345,7 @@ fn explained(losses: &[Loss<'_>], state: &Settled) -> Vec<Outage> {
     outages
 }
 
-fn blamed_on_checks(losses: &[&Loss<'_>], obstacles: &[Obstacle]) -> Option<Outage> {
+fn blamed_on_checks(losses: &[Loss<'_>], obstacles: &[Obstacle], basis: Basis) -> Option<Outage> {
     if losses.is_empty() {
         return None;
     }
@@ -278,7 +368,7 @@ fn blamed_on_checks(losses: &[&Loss<'_>], obstacles: &[Obstacle]) -> Option<Outa
     Some(Outage {
         services: services.into_iter().collect(),
         cause: Cause { reasons, remedies },
-        is_certain: false,
+        basis,
         lacks_promotion: losses.iter().any(|loss| loss.is_demoted),
     })
 }

@@ -5,14 +5,12 @@ use crm_core::model::ownership::DRBD_CONSTRAINT;
 use crm_core::model::status::{self, NodeState, Standing, StatusMut};
 use crm_core::scheduler::{self, Input};
 
-use super::load::Load;
 use super::{Error, Predictor, Question};
+use crate::load::Load;
 
 /// The failures that are assumed to be repaired.
 #[derive(Clone, Copy)]
-pub(crate) enum Repair<'a> {
-    /// The failed operations on one node.
-    OperationsOn(&'a str),
+pub(crate) enum Repair {
     /// All failed operations.
     Operations,
     /// Those, and whatever makes an agent refuse a promotion.
@@ -23,20 +21,18 @@ pub(crate) enum Repair<'a> {
 
 impl Predictor<'_> {
     /// What would run after a repair. `cib` is a CIB that the user has read.
-    pub(crate) fn load_after(&self, cib: &Element, repair: Repair<'_>) -> Result<Load, Error> {
-        let whole = self.completed(cib);
+    pub(crate) fn load_after(&self, cib: &Element, repair: Repair) -> Result<Load, Error> {
+        self.load_of_repaired(&self.completed(cib), repair)
+    }
+
+    /// The same for a whole CIB.
+    pub(super) fn load_of_repaired(&self, whole: &Element, repair: Repair) -> Result<Load, Error> {
         let mut repaired = whole.clone();
 
-        for state in status::node_states(&whole) {
-            match repair {
-                Repair::OperationsOn(node) if state.name() != Some(node) => {}
-                Repair::OperationsOn(_) | Repair::Operations => {
-                    forget_failures(&mut repaired, state)
-                }
-                Repair::OperationsAndReplicas | Repair::Everything => {
-                    forget_failures(&mut repaired, state);
-                    forget_scores(&mut repaired, state);
-                }
+        for state in status::node_states(whole) {
+            forget_failures(&mut repaired, state);
+            if let Repair::OperationsAndReplicas | Repair::Everything = repair {
+                forget_scores(&mut repaired, state);
             }
         }
         if let Repair::OperationsAndReplicas | Repair::Everything = repair
@@ -46,19 +42,13 @@ impl Predictor<'_> {
         }
 
         let nodes_up = match repair {
-            Repair::Everything => failed_members(&whole),
+            Repair::Everything => failed_members(whole),
             _ => Vec::new(),
         };
 
         let settled = self.ask(&repaired, &Question { nodes_up, ..Question::default() })?.cib;
         Ok(Load::of(&scheduler::status(&Input::new(&settled, self.settings.now))))
     }
-}
-
-/// The nodes on which a failure is recorded.
-pub(crate) fn nodes_with_failures(cib: &Element) -> impl Iterator<Item = &str> {
-    let states = status::node_states(cib);
-    states.filter(|state| !failed_resources(*state).is_empty()).filter_map(NodeState::name)
 }
 
 /// The members that are absent although nobody has stopped them.

@@ -35,6 +35,7 @@ mod examination;
 mod failover;
 mod fencing;
 mod forecast;
+mod holds;
 mod nodes;
 mod order;
 mod outdated;
@@ -242,6 +243,8 @@ pub struct Assessment {
     pub replicated: Vec<Replicated>,
     /// The prediction on which the protection of the services is based; see [`Assessment::with_protection`].
     pub forecast: Option<Forecast>,
+    /// The command that would end the outage of a service, by its name; see [`Assessment::with_protection`].
+    pub(crate) ways_back: BTreeMap<String, String>,
     /// The cluster [manages nothing](self#when-the-cluster-manages-nothing), so maintenance mode and fencing are
     /// overridden in `cluster` and `schedule`.
     manages_nothing: bool,
@@ -283,6 +286,7 @@ impl Assessment {
             services: Vec::new(),
             replicated: Vec::new(),
             forecast: None,
+            ways_back: BTreeMap::new(),
             manages_nothing: daemon.is_some_and(Daemon::manages_nothing),
             stuck: OnceLock::new(),
             filter: Filter::Open,
@@ -591,6 +595,19 @@ pub fn ask(access: &mut dyn Access) -> Result<Vec<Problem>, AccessError> {
 /// The schema is unknown.
 pub fn of_document(cib: &Element, access: &mut dyn Access) -> Result<Vec<Problem>, AccessError> {
     Ok(assess(cib, access)?.problems)
+}
+
+/// As [`of_document`], but it may leave out the protection of the services, and the advice that needs a simulation.
+pub(crate) fn without_predictions(
+    cib: &Element,
+    access: &mut dyn Access,
+) -> Result<Vec<Problem>, AccessError> {
+    if access.sight()?.is_partial() {
+        return of_document(cib, access);
+    }
+
+    let cib = upgrade(cib).map_err(|error| AccessError::Invalid(error.to_string()))?;
+    Ok(Assessment::new(&cib, Daemon::ask(access).as_ref(), crate::clock::now()).problems)
 }
 
 /// As [`of_document`], with everything that the problems were derived from.

@@ -82,12 +82,15 @@ fn outage_problem(service: &Service, now: i64) -> Problem {
 }
 
 impl Assessment {
-    /// Adds whether each service is protected. In a large cluster that stays unknown if the coordinator's prediction is
+    /// Adds what needs a simulation: how an outage could be ended, and whether each service is protected. In a large
+    /// cluster the latter stays unknown if the coordinator's prediction is
     /// out of date, and a new one takes longer than `budget`.
     #[must_use]
     pub fn with_protection(mut self, daemon: Option<&Daemon>, budget: Duration) -> Assessment {
         // A CIB file, or a daemon that has not returned its state, leaves the protection unknown.
         let Some(daemon) = daemon.filter(|daemon| daemon.state().is_some()) else { return self };
+        self.advise_ways_back();
+
         // If nothing runs, there is nothing to protect, and the prediction is skipped. A service that is down still
         // has evidence: where it has run, and what the nodes lack.
         if self.services.iter().all(|service| service.serving == Serving::Down) {

@@ -35,6 +35,7 @@ fn obstacles(cib: &Element, daemon: &Daemon) -> Vec<Obstacle> {
             node: defect.node.into(),
             reason: format!("{} is not ready for {id}: {}", defect.node, defect.reason),
             remedy: defect.remedy(),
+            is_conclusive: defect.is_conclusive,
         }));
     }
 
@@ -58,6 +59,7 @@ fn full_volume(cib: &Element, trouble: &Trouble) -> Vec<Obstacle> {
         node: other.into(),
         reason: format!("{resource} could not start again: {text}"),
         remedy: advice.clone(),
+        is_conclusive: false,
     };
     nodes.filter(|other| other != node).map(obstacle).collect()
 }
@@ -195,7 +197,7 @@ fn lossy_instance(cib: &Element, trouble: Trouble) -> Option<LossyInstance> {
     }
 
     let reason = format!("{resource} on {node}: {text}");
-    let obstacle = Obstacle { resource, node, reason, remedy: advice };
+    let obstacle = Obstacle { resource, node, reason, remedy: advice, is_conclusive: false };
     Some(LossyInstance { obstacle, is_chosen: severity == Severity::Notice })
 }
 

@@ -15,9 +15,7 @@ use crm_core::scheduler::{self, Input};
 use crm_language::configuration::{Configuration, references};
 
 use crate::access::{Access, AccessError, Result};
-
-/// How often a commit is repeated because another one came first.
-const ATTEMPTS: usize = 20;
+use crate::contention::Attempts;
 
 pub(crate) fn status(cib: &Element) -> Cluster {
     scheduler::status(&Input::new(cib, Moment::now()))
@@ -98,7 +96,7 @@ pub fn edit(
     command: &str,
     mut change: impl FnMut(&mut Element),
 ) -> Result<()> {
-    let mut attempts = 0;
+    let mut attempts = Attempts::begin();
     loop {
         let base = access.cib()?;
         let mut changed = base.clone();
@@ -108,7 +106,7 @@ pub fn edit(
             return Ok(());
         }
         match access.commit(&base, configuration, command) {
-            Err(AccessError::Stale(_)) if attempts < ATTEMPTS => attempts += 1,
+            Err(AccessError::Stale(_)) if attempts.pause() => {}
             outcome => return outcome,
         }
     }

@@ -101,3 +101,11 @@ pub(crate) fn members(configuration: &Configuration, id: &str) -> Vec<String> {
     let inside = element.into_iter().flat_map(|e| e.descendants().skip(1));
     inside.filter(|e| is_member(e)).filter_map(Element::id).map(str::to_owned).collect()
 }
+
+/// The top-level resource that is or contains a resource.
+pub fn outermost(configuration: &Configuration, id: &str) -> String {
+    match configuration.find_resource(id).and_then(|object| object.parent?.id()) {
+        Some(parent) => outermost(configuration, parent),
+        None => id.into(),
+    }
+}

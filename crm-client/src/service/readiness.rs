@@ -32,6 +32,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::observation::{Check, Need, NodeReport, Outcome};
+use crm_core::acl::{READINESS_COMMAND, defined_values};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, history::base};
 use schemars::JsonSchema;
@@ -88,6 +89,8 @@ pub(crate) struct Defect<'a> {
     pub node: &'a str,
     pub check: &'a Check,
     pub reason: String,
+    /// A start on the node is known to fail. With any other defect, it may succeed.
+    pub is_conclusive: bool,
 }
 
 /// Something that is not the same on all nodes.
@@ -193,12 +196,29 @@ impl<'a> Readiness<'a> {
                     _ => continue,
                 },
             };
-            self.defects.push(Defect { node, check, reason });
+
+            let is_current = self.observed.reports[node].outdated.is_none();
+            let is_conclusive = is_current && self.prevents_start(check, is_missing_on_active_node);
+            self.defects.push(Defect { node, check, reason, is_conclusive });
         }
 
         // With a correct owner, the nodes that deviate have got a defect instead.
         if differs && correct_owner.is_none() {
             self.differences.push(Difference { check: first, variants });
+        }
+    }
+
+    /// Whether the defect in a check concerns something that every start uses.
+    fn prevents_start(&self, check: &Check, is_missing_on_active_node: bool) -> bool {
+        match (check.need, &check.outcome) {
+            (Need::Agent, _) | (Need::Program, Outcome::Failed(_)) => true,
+            // A server's own test is a part of its start. An administrator's command may test anything.
+            (Need::Test, Outcome::Failed(_)) => {
+                !defined_values(self.cib, READINESS_COMMAND).contains(check.subject.as_str())
+            }
+            // On a standby, the test may only lack what an earlier resource provides.
+            (Need::Test, Outcome::Missing(_)) => is_missing_on_active_node,
+            (_, outcome) => matches!(outcome, Outcome::Missing(_)),
         }
     }
 
@@ -221,7 +241,7 @@ impl<'a> Readiness<'a> {
 
         for &NodeCheck { node, check } in checks {
             if let Some(reason) = data_files_defect(check, active) {
-                self.defects.push(Defect { node, check, reason });
+                self.defects.push(Defect { node, check, reason, is_conclusive: false });
             }
         }
     }
@@ -334,7 +354,7 @@ impl<'a> Readiness<'a> {
             primitives.filter_map(Element::id).map(|id| (id, Vec::new())).collect();
 
         let mut defect_reasons = BTreeMap::new();
-        for Defect { node, check, reason } in &self.defects {
+        for Defect { node, check, reason, .. } in &self.defects {
             defect_reasons.insert((*node, check.need, check.subject.as_str()), reason);
         }
 

@@ -7,7 +7,8 @@ use crm_core::cib::Element;
 
 use super::checks_of;
 use crate::client::Client;
-use crate::error::{Reason, Result};
+use crate::error::{Error, Reason, Result};
+use crate::outcome::{Before, Goal, Impairment};
 use crate::service::asking::PUBLICATION_S;
 
 /// After this time without one, a wait concludes that the node does not ask.
@@ -50,9 +51,10 @@ fn runs_of(cib: &Element) -> Vec<(Run, Option<Answer>)> {
 }
 
 impl Client<'_> {
-    /// Waits for the first answer of each checked service that has started since the CIB `before`. Returns why one has
-    /// given none.
-    pub(crate) fn await_answers(&mut self, before: &Element) -> Result<Option<Reason>> {
+    /// Waits for the first answer of each checked service that a change has started. Returns why one has given none.
+    ///
+    /// A service that did not answer before counts only if the change is about it.
+    pub(crate) fn await_answers(&mut self, before: &Before, goal: &Goal) -> Result<Option<Reason>> {
         if !self.access.is_live() {
             return Ok(None);
         }
@@ -60,14 +62,23 @@ impl Client<'_> {
         let earlier = runs_of(before);
         for (run, _) in runs_of(&self.cib()?) {
             let is_new = earlier.iter().all(|(known, _)| *known != run);
-            if is_new && !self.await_answer(&run)? {
-                let Run { service, node, .. } = run;
-                let text = format!("{service} has not passed its check on {node}");
-                let help = "'crm status' shows the answer, and what the cluster does about it";
-                return Ok(Some(Reason::new(text).help(help)));
+            let counts = goal.concerns(&run.subject) || !before.was_impaired(&run.subject);
+            if is_new && counts && !self.await_answer(&run)? {
+                return Ok(Some(self.missing_answer(&run)));
             }
         }
         Ok(None)
+    }
+
+    /// Why a run has not passed its check, in the words of its node if that has reported any.
+    fn missing_answer(&mut self, run: &Run) -> Reason {
+        let mut text = format!("{} has not passed its check on {}", run.service, run.node);
+
+        let impairments = Impairment::all(self.access);
+        let own = impairments.iter().find(|it| it.resource == run.subject && it.node == run.node);
+        text.extend(own.map(|impairment| format!(": {}", impairment.text)));
+
+        Reason::new(text).help("'crm status' shows what the cluster does about it")
     }
 
     /// Whether a run answers before its node gives it up.
@@ -77,10 +88,12 @@ impl Client<'_> {
 
         while !crate::sys::interrupted() {
             let runs = runs_of(&self.cib()?);
-            let Some((_, answer)) = runs.iter().find(|(current, _)| current == run) else { break };
+            let Some((_, answer)) = runs.iter().find(|(current, _)| current == run) else {
+                return Ok(false);
+            };
             match answer {
                 Some(Answer::Good) => return Ok(true),
-                Some(Answer::Missing) => break,
+                Some(Answer::Missing) => return Ok(false),
                 None if began.elapsed() > UNASKED => {
                     self.warn(format!("{} does not make the check of {}", run.node, run.service));
                     return Ok(true);
@@ -90,10 +103,13 @@ impl Client<'_> {
 
             if began.elapsed() > QUIET && !is_announced {
                 is_announced = true;
-                self.note(format!("waiting for {} to pass its check on {}", run.service, run.node));
+                self.note(format!(
+                    "waiting for {} to pass its check on {}, at most for its start timeout; 'crm status' shows the replies",
+                    run.service, run.node
+                ));
             }
             std::thread::sleep(if is_announced { SLOW_POLL } else { POLL });
         }
-        Ok(false)
+        Err(Error::Interrupted)
     }
 }

@@ -101,6 +101,25 @@ pub fn milliseconds(text: &str) -> Option<u64> {
     u64::try_from(value?).ok()
 }
 
+/// The length of a prefix for an address, from a number or an IPv4 netmask; `None` if it is neither.
+pub fn prefix_length(text: &str, address: std::net::IpAddr) -> Option<u8> {
+    if let Ok(length) = text.parse::<u8>() {
+        let longest = if address.is_ipv4() { 32 } else { 128 };
+        return (length <= longest).then_some(length);
+    }
+    if !address.is_ipv4() {
+        return None;
+    }
+
+    // A valid mask consists of ones followed by zeros.
+    let mask = u32::from(text.parse::<std::net::Ipv4Addr>().ok()?);
+    let ones = mask.leading_ones();
+    if ones + mask.trailing_zeros() != u32::BITS {
+        return None;
+    }
+    u8::try_from(ones).ok()
+}
+
 /// An interval in milliseconds, and whether the text was valid (I-7). Absent = 0.
 pub fn parse_interval_checked(text: Option<&str>) -> (u32, bool) {
     let Some(text) = text else { return (0, true) };
@@ -220,6 +239,25 @@ mod tests {
         assert_eq!(parse_interval_checked(Some("P2D")), (86_400_000, true));
         assert_eq!(parse_interval_checked(Some("bad")), (0, false));
         assert_eq!(parse_interval(Some("999999999h")), u32::MAX);
+    }
+
+    #[test]
+    fn prefixes_and_masks() {
+        let v4 = "10.0.0.1".parse().unwrap();
+        for (text, expected) in [
+            ("24", Some(24)),
+            ("0", Some(0)),
+            ("33", None),
+            ("255.255.255.0", Some(24)),
+            ("255.255.255.255", Some(32)),
+            ("0.0.0.0", Some(0)),
+            ("255.0.255.0", None),
+            ("x", None),
+        ] {
+            assert_eq!(prefix_length(text, v4), expected, "{text}");
+        }
+        let v6 = "fe80::1".parse().unwrap();
+        assert_eq!((prefix_length("64", v6), prefix_length("255.0.0.0", v6)), (Some(64), None));
     }
 
     #[test]

@@ -479,11 +479,12 @@ pub(super) fn obstacle(plan: &Plan, rsc: RscIx, node: NodeIx) -> Step {
     }
 }
 
-/// The [`ban`], except for a location on a node in standby. Its rule can depend on the attributes of resources that the
-/// standby itself has stopped.
+/// The [`ban`], except for a constraint on a node in standby. That can depend on resources that the standby itself has
+/// stopped, or on their attributes.
 pub(super) fn blamed_ban(plan: &Plan, rsc: RscIx, node: NodeIx) -> Option<Contribution> {
     let step = ban(plan, rsc, node)?;
-    let yields_to_standby = matches!(step.cause, Cause::Location(_)) && plan[node].standby;
+    let is_constraint = matches!(step.cause, Cause::Location(_) | Cause::Colocation(..));
+    let yields_to_standby = is_constraint && plan[node].standby;
 
     (!yields_to_standby).then_some(step)
 }

@@ -2,6 +2,7 @@
 
 use crate::Score;
 use crate::scheduler::Plan;
+use crate::scheduler::input::failcount;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -91,11 +92,22 @@ impl Source {
             Cause::Stickiness => stickiness(plan, rsc),
             Cause::FailureThreshold => {
                 let threshold = plan[rsc].migration_threshold;
-                let text = match threshold == Score::INFINITY {
+                let mut counts =
+                    plan.leaves(rsc).into_iter().map(|leaf| failcount::recorded(plan, leaf, node));
+                let is_infinite = counts.any(|recorded| recorded.count == Score::INFINITY);
+                let text = match is_infinite || threshold == Score::INFINITY {
                     true => "its fail count there is INFINITY, as after a failed start".into(),
                     false => format!("failures there reached migration-threshold ({threshold})"),
                 };
                 Source::rule("P-63", text)
+            }
+            Cause::Failure
+                if plan.failed_ops.iter().all(|failed| plan[failed.history].node != node) =>
+            {
+                Source::rule(
+                    "P-38",
+                    "an operation failed on another node with an error that bans every node",
+                )
             }
             Cause::NodeScore => node_score(plan, node),
             Cause::Orphan if plan[rsc].instance.is_some() => {

@@ -31,9 +31,9 @@ const CRATES: [(&str, Layers); 5] = [
     (
         "crm-client",
         &[
-            &["paths", "sys", "files", "neighbours", "clock"],
+            &["paths", "sys", "files", "neighbours", "clock", "contention"],
             &["access"],
-            &["describe", "summary", "service", "replicas", "acl_filter"],
+            &["describe", "summary", "service", "replicas", "acl_filter", "load"],
             &["problems", "quorum", "plan"],
             &["predict"],
             &["question", "error", "conflict"],

@@ -1,7 +1,7 @@
 //! The commits of a batch, which are written when the whole batch has passed its checks.
 
 use crm_client::access::Note;
-use crm_client::{Changeset, Client, Commit, Error, Reason, Terms};
+use crm_client::{Before, Changeset, Client, Commit, Error, Reason, Terms};
 use crm_core::cib::{Element, impose};
 use crm_language::configuration::Configuration;
 
@@ -45,7 +45,7 @@ impl Step {
         client: &mut Client<'_>,
         base: &Element,
         start: &Configuration,
-    ) -> crm_client::Result<Element> {
+    ) -> crm_client::Result<Before> {
         let commit = Commit { base, start, wanted: &self.wanted, replaces: self.replaces };
         client.submit(commit, &self.terms())
     }
@@ -55,7 +55,7 @@ impl Step {
         &self,
         client: &mut Client<'_>,
         previous: &Step,
-    ) -> crm_client::Result<Element> {
+    ) -> crm_client::Result<Before> {
         let mut changeset = Changeset::new(client.cib()?);
         let rebased = rebase(&changeset.draft.start, &previous.wanted, &self.wanted);
         if !rebased.conflicts.is_empty() && !self.replaces {

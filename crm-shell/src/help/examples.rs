@@ -1,4 +1,4 @@
-//! Examples of constraints, rules and resource sets, for `help` and the manual.
+//! The explanations and examples of statements and daily commands, for `help` and the manual.
 
 use crate::level::Level;
 
@@ -9,61 +9,22 @@ pub(super) struct Topic {
     pub(super) examples: &'static str,
 }
 
-/// Examples for commands of the `configure` level.
-const STATEMENTS: &[(&str, &str)] = &[
-    (
-        "location",
-        "\
-# Prefer node1. A resource-stickiness above 50 prevents failback.
-location web-prefers-node1 web 50: node1
-# Never run on node3.
-location web-not-node3 web -inf: node3
-# Prefer node1 for the promoted instance of a clone.
-location db-primary db-clone role=Promoted 100: node1
-# Avoid nodes that cannot reach the gateway (see 'help rules').
-location web-connected web rule -inf: not_defined pingd or pingd number:lte 0",
-    ),
-    (
-        "colocation",
-        "\
-# Run app only where vip runs. vip is placed first; if it cannot run, app stops.
-colocation app-with-vip inf: app vip
-# Mount the file system where DRBD is primary.
-colocation fs-with-drbd inf: fs drbd-clone:Promoted
-# Never run on the same node.
-colocation apart -inf: mail shop
-# Prefer the same node, without requiring it (see also 'help sets').
-colocation cache-near-web 100: cache web",
-    ),
-    (
-        "order",
-        "\
-# Start db before app, and stop app before db. Restarting db restarts app.
-order db-before-app Mandatory: db app
-# Promote DRBD before mounting the file system.
-order drbd-before-fs Mandatory: drbd-clone:promote fs:start
-# Apply the order only when both are starting or stopping anyway.
-order cache-before-web Optional: cache web
-# Never start or stop both at the same time (see also 'help sets').
-order one-at-a-time Serialize: vm1 vm2",
-    ),
-    (
-        "rsc_ticket",
-        "\
-# Run web only at the site that holds the ticket 'shop'.
-rsc_ticket web-needs-shop shop: web loss-policy=stop
-# Demote the database when the site loses the ticket.
-rsc_ticket db-needs-shop shop: db-clone:Promoted loss-policy=demote",
-    ),
-    (
-        "fencing_topology",
-        "\
-# For every node, try ipmi first, then pdu.
-fencing_topology ipmi pdu
-# A comma joins devices that must all succeed, as for two power supplies.
-fencing_topology node1: ipmi1 pdu-a,pdu-b node2: ipmi2 pdu-a,pdu-b",
-    ),
-];
+/// The explanation of a statement or a daily command.
+pub(super) struct Lesson {
+    /// The level, if it is not the top one, and the command.
+    name: &'static str,
+    pub(super) text: &'static str,
+    pub(super) examples: &'static str,
+}
+
+/// Each lesson in the file has a line `== NAME`, its text, a line `--`, and its examples.
+fn lessons() -> impl Iterator<Item = Lesson> {
+    include_str!("lessons.txt").split("== ").filter_map(|section| {
+        let (name, rest) = section.split_once('\n')?;
+        let (text, examples) = rest.split_once("\n--\n")?;
+        Some(Lesson { name, text, examples: examples.trim_end() })
+    })
+}
 
 pub(super) const TOPICS: &[Topic] = &[
     Topic {
@@ -79,7 +40,18 @@ location web-best-link web rule pingd: defined pingd
 # Keep a batch job off node1 during office hours.
 location batch-off-hours batch rule -inf: #uname eq node1 and date spec hours=9-16 weekdays=1-5
 # Use a different parameter on one node. The set with the higher score wins.
-primitive vip IPaddr2 params 2: rule #uname eq node1 nic=eth1 params 1: ip=192.0.2.10 nic=eth0",
+primitive wiki-ip IPaddr2 params 2: rule #uname eq node1 nic=eth1 params 1: ip=192.0.2.10 nic=eth0",
+    },
+    Topic {
+        name: "check",
+        about: "a request that shows whether a service answers; if it does not, the service moves",
+        examples: "\
+# Request a page at the address of the service.
+group site vip web meta check=http://192.0.2.10/health
+# Only connect to a port, and allow 30 s without an answer.
+group post mail meta check=tcp://127.0.0.1:25 check-timeout=30s
+# Run a command, which has to exit with 0.
+group store cache meta check-command='redis-cli ping'",
     },
     Topic {
         name: "sets",
@@ -98,10 +70,10 @@ location not-on-node3 { db app } -inf: node3",
     },
 ];
 
-/// The examples for a command, if it has any.
-pub(super) fn of(level: Level, command: &str) -> Option<&'static str> {
-    let found = STATEMENTS.iter().find(|(name, _)| level == Level::Configure && *name == command);
-    found.map(|(_, examples)| *examples)
+/// The lesson for a command, if it has one.
+pub(super) fn of(level: Level, command: &str) -> Option<Lesson> {
+    let name = format!("{} {command}", level.name());
+    lessons().find(|lesson| lesson.name == name.trim_start())
 }
 
 /// A topic by its name. `rule` is accepted for `rules`; `set` is a command.
@@ -111,31 +83,85 @@ pub(super) fn topic(name: &str) -> Option<&'static Topic> {
 
 #[cfg(test)]
 mod tests {
-    use crm_language::{NoWorld, Notes, parse, words};
+    use crm_client::access::FileAccess;
+    use crm_language::agents::Installed;
+    use crm_language::draft::Checks;
+    use crm_language::message::Source;
 
     use super::*;
+    use crate::command::Argument;
+    use crate::session::Session;
+    use crate::settings::Options;
 
-    #[test]
-    fn every_example_is_valid_syntax() {
-        let all = STATEMENTS.iter().map(|(_, text)| *text).chain(TOPICS.iter().map(|t| t.examples));
-        for line in all.flat_map(str::lines).filter(|line| !line.starts_with('#')) {
-            let (words, notes) = (words(line, 0).unwrap(), Notes::default());
-            if let Err(fault) = parse(&words, &NoWorld, &notes) {
-                panic!("{line}: {}", fault.message);
-            }
+    /// What the examples refer to.
+    fn setting() -> String {
+        let primitives =
+            "vip web app app1 app2 db db0 db1 db2 drbd fs fs1 fs2 cache mail shop batch vm1 vm2";
+        let devices = "ipmi ipmi1 ipmi2 pdu pdu-a pdu-b";
+
+        let mut text = String::from("configure\nnode 1: node1\nnode 2: node2\nnode 3: node3\n");
+        text.extend(
+            primitives.split(' ').map(|id| format!("primitive {id} ocf:heartbeat:Dummy\n")),
+        );
+        text.extend(devices.split(' ').map(|id| format!("primitive {id} stonith:fence_dummy\n")));
+        text + "clone db-clone db0 meta promotable=true\nclone drbd-clone drbd meta promotable=true\n\
+                role reader read xpath:/cib\n"
+    }
+
+    fn run(level: &str, examples: &str) {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("cib.xml");
+        let empty = "<cib validate-with='pacemaker-3.9' admin_epoch='0' epoch='1' num_updates='0'><configuration>\
+                     <crm_config/><nodes/><resources/><constraints/></configuration>\
+                     <status><node_state id='1' uname='node1'/></status></cib>";
+        std::fs::write(&file, empty).unwrap();
+        let examples = examples
+            .replace("cluster.crm", &directory.path().join("cluster.crm").to_string_lossy());
+
+        for text in [setting(), format!("{level}\n{examples}")] {
+            let options = Options { checks: Checks::Never, ..Options::default() };
+            let access = Box::new(FileAccess::new(file.clone()));
+            let mut session = Session::new(access, Box::new(Installed::new(&[])), options);
+
+            session.printer.captured = Some(String::new());
+            session.run_text(Source { name: None, text: text.clone() });
+            assert_eq!(session.finish(), 0, "{text}\n{}", session.printer.captured.unwrap());
         }
     }
 
     #[test]
-    fn help_shows_the_examples() {
-        let help = |words: &[&str]| {
-            let words: Vec<String> = words.iter().map(ToString::to_string).collect();
+    fn every_example_runs() {
+        for lesson in lessons() {
+            run(lesson.name.split_once(' ').map_or("", |(level, _)| level), lesson.examples);
+        }
+        for topic in TOPICS {
+            run("configure", topic.examples);
+        }
+    }
+
+    #[test]
+    fn every_statement_has_a_lesson_and_help_shows_each() {
+        let help = |name: &str| {
+            let words: Vec<String> = name.split(' ').map(String::from).collect();
             crate::help::topic(Level::Root, &words).unwrap()
         };
-        for (name, examples) in STATEMENTS {
-            assert!(help(&["configure", name]).contains(examples.lines().last().unwrap()));
+        for lesson in lessons() {
+            let text = help(lesson.name);
+            assert!(
+                text.contains(lesson.text)
+                    && text.contains(lesson.examples.lines().last().unwrap())
+            );
         }
-        assert!(help(&["sets"]).contains("( fs1 fs2 ) db"));
-        assert_eq!(help(&["configure", "rule"]), help(&["rules"]));
+        for command in Level::Configure.commands() {
+            let is_statement = matches!(command.complete, [Argument::Statement(_)]);
+            assert!(
+                !is_statement || of(Level::Configure, command.name).is_some(),
+                "{}",
+                command.name
+            );
+        }
+
+        assert!(help("sets").contains("( fs1 fs2 ) db"));
+        assert_eq!(help("configure rule"), help("rules"));
     }
 }

@@ -48,7 +48,7 @@ pub struct Wanted {
 /// A commit that was made.
 pub struct Committed {
     /// The CIB before it.
-    pub before: Element,
+    pub before: crm_client::Before,
     /// What it has changed of an earlier import.
     pub changes: Vec<Change>,
     version: Option<Version>,

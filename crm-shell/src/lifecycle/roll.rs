@@ -10,10 +10,9 @@ use crm_client::describe::node_list;
 use crm_client::dialog::wait_for;
 use crm_client::failure::advise;
 use crm_client::failure::{Failure, Outcome};
-use crm_client::predict::{Cost, Outage, as_it_is};
+use crm_client::predict::{Basis, Cost, Outage, as_it_is};
 use crm_client::replicas::Hindrance;
-use crm_client::service::Serving;
-use crm_client::{Action, Planned, WAIT};
+use crm_client::{Action, Client, Planned};
 use crm_core::cib::{Element, remote};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::written;
@@ -23,7 +22,7 @@ use self::job::{Job, quote};
 use super::{absent, commit, quorate_state, record, run_on, wait_until_idle};
 use crate::command::Call;
 use crate::conf_file;
-use crate::request::with_client;
+use crate::request::{terms, with_client};
 use crate::session::Session;
 use crate::setup::init;
 
@@ -334,11 +333,12 @@ impl Roll {
                 format!("the other nodes have no quorum while {node} reboots"),
             )?;
         }
-        self.guard(session, node, !position.done.is_empty(), doubted)?;
+        let cost = self.guard(session, node, !position.done.is_empty(), doubted)?;
 
         session.note(format!("{step}: draining"));
-        let before = session.access.cib()?;
-        let cluster = as_it_is(&before)?;
+        let relocation =
+            with_client(session, |client| client.begin_relocation(&standby(node), &cost))?;
+        let cluster = as_it_is(&session.access.cib()?)?;
         let drained = !cluster.node_named(node).is_some_and(|node| cluster[node].standby);
         let next = Position { node: node.to_owned(), drained, ..position.clone() };
         commit(session, |cib| {
@@ -348,10 +348,18 @@ impl Roll {
             next.write(cib);
         })?;
         *position = next;
-        wait_until_idle(session, &format!("{node} to be drained"), &[], self.timeout)?;
 
-        let taken_over =
-            require_takeover(session, &before, node).and_then(|()| require_empty(session, node));
+        let arrived = match &relocation {
+            Some(relocation) => {
+                let mut terms = terms(session);
+                with_client(session, |client| {
+                    client.end_relocation(relocation, self.timeout, &mut terms)
+                })
+                .map_err(Failure::from)
+            }
+            None => wait_until_idle(session, &format!("{node} to be drained"), &[], self.timeout),
+        };
+        let taken_over = arrived.and_then(|()| require_empty(session, node));
         if taken_over.is_err() {
             position.release(session)?;
         }
@@ -365,14 +373,14 @@ impl Roll {
         node: &str,
         follows_another: bool,
         doubted: &Doubted,
-    ) -> Outcome {
+    ) -> Result<Cost, Failure> {
         let action = standby(node);
         let planned = Planned::Action(&action);
         let is_forced = session.options.force;
 
         // The command may have broken something on the node that is to take over.
         if follows_another {
-            with_client(session, |client| Ok(client.repeat_checks()))?;
+            Client::new(session.access.as_mut()).repeat_checks();
         }
 
         let what = format!("a replica that can take over from {node}");
@@ -390,17 +398,15 @@ impl Roll {
 
         if !is_forced {
             if let Some(Hindrance::Unusable(state)) = &objections.copy {
-                return refuse_unless_forced(
-                    session,
-                    format!("{node} has the only good copy: {state}"),
-                );
+                refuse_unless_forced(session, format!("{node} has the only good copy: {state}"))?;
             }
             refuse_load(session, node, &objections.cost)?;
             if follows_another {
                 refuse_new_outage(session, node, &objections.cost, doubted)?;
             }
         }
-        Ok(with_client(session, |client| client.overrule(&objections))?)
+        with_client(session, |client| client.overrule(planned, &objections))?;
+        Ok(objections.cost)
     }
 }
 
@@ -409,17 +415,19 @@ fn standby(node: &str) -> Action {
 }
 
 fn certain_outages(cost: &Cost) -> impl Iterator<Item = &Outage> {
-    cost.outages.iter().filter(|outage| outage.is_certain)
+    cost.outages.iter().filter(|outage| outage.basis != Basis::Check)
 }
 
 fn lacks_promotion(cost: &Cost) -> bool {
-    certain_outages(cost).any(|outage| outage.lacks_promotion)
+    let mut outages = certain_outages(cost);
+    outages.any(|outage| outage.lacks_promotion && outage.basis != Basis::ConclusiveCheck)
 }
 
 /// Refuses a roll that would stop halfway, before it changes anything. Promotions are checked when a node's turn
 /// comes, since a replica may have caught up by then.
 fn require_capacity(session: &mut Session, nodes: &[String]) -> Result<Doubted, Failure> {
     let mut doubted = Doubted::new();
+    Client::new(session.access.as_mut()).repeat_checks();
 
     for node in nodes {
         let cost = with_client(session, |client| Ok(client.cost(Planned::Action(&standby(node)))))?;
@@ -447,24 +455,6 @@ fn refuse_load(session: &mut Session, node: &str, cost: &Cost) -> Outcome {
 
     let problem = format!("the other nodes cannot carry the load of {node}: {outage}");
     refuse_unless_forced(session, problem)
-}
-
-/// Everything that ran in the CIB `before` has to run again.
-fn require_takeover(session: &mut Session, before: &Element, node: &str) -> Outcome {
-    if session.options.force {
-        return Ok(());
-    }
-
-    let services = crm_client::problems::assess(before, session.access.as_mut())?.services;
-    let running = services.into_iter().filter(|service| service.serving != Serving::Down);
-    let expected = running.flat_map(|service| service.parts).collect();
-
-    match with_client(session, |client| client.await_shortfall(before, &expected, WAIT))? {
-        Some(reason) => {
-            Err(format!("the other nodes did not take over from {node}: {}", reason.text).into())
-        }
-        None => Ok(()),
-    }
 }
 
 fn require_empty(session: &mut Session, node: &str) -> Outcome {

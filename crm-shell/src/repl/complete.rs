@@ -1,5 +1,6 @@
 //! What could stand at a place of a line: from the table of commands and from the grammar.
 
+use crm_language::described::{Described, device_parameters};
 use crm_language::meta;
 use crm_language::properties::{self, Property};
 use crm_language::vocabulary::{
@@ -122,8 +123,8 @@ fn argument(
         Argument::File => files(prefix),
         Argument::Agent => agents(prefix, facts),
         Argument::Class => CLASSES.iter().map(|c| plain(*c)).collect(),
-        Argument::Parameter => parameters(line, "", facts),
-        Argument::Assignment => parameters(line, "=", facts),
+        Argument::Parameter => parameters(line.get(1), line, "", facts),
+        Argument::Assignment => parameters(line.get(1), line, "=", facts),
         Argument::Meta => {
             meta::RESOURCE.iter().chain(meta::CLONE).map(|m| noted(m.name, m.about)).collect()
         }
@@ -159,13 +160,20 @@ fn described(
     facts.agents.borrow_mut().metadata(&class, provider.as_deref(), &kind)
 }
 
-/// Its parameters with kind, default and what they are for.
-fn parameters(line: &[Word], end: &str, facts: &Facts) -> Vec<Candidate> {
+/// The parameters of an agent or resource that the line lacks, with their kind, default and purpose.
+fn parameters(agent: Option<&Word>, line: &[Word], end: &str, facts: &Facts) -> Vec<Candidate> {
     let given: Vec<&str> =
         line.iter().filter_map(|w| w.text.split_once('=')).map(|(n, _)| n).collect();
-    let Some(found) = described(line.get(1), facts) else { return Vec::new() };
-    let all = found.parameters.iter().filter(|p| !given.contains(&p.name.as_str()));
-    all.map(|p| parameter(p, end)).collect()
+
+    let agent = agent.and_then(|word| facts.agent_of(&word.text).zip(described(Some(word), facts)));
+    let Some(((class, ..), metadata)) = agent else { return Vec::new() };
+    let mut all = metadata.parameters.clone();
+    if class == "stonith" {
+        all.extend(device_parameters().iter().map(Described::as_parameter));
+    }
+
+    all.retain(|p| !given.contains(&p.name.as_str()));
+    all.iter().map(|p| parameter(p, end)).collect()
 }
 
 fn parameter(p: &crm_language::agents::Parameter, end: &str) -> Candidate {
@@ -329,15 +337,7 @@ fn attributes(section: &str, before: &[Word], prefix: &str, facts: &Facts) -> Ve
         all.map(|m| noted(format!("{}=", m.name), m.about)).collect()
     };
     match section {
-        "params" => metadata(before, facts)
-            .map(|m| {
-                m.parameters
-                    .iter()
-                    .filter(|p| !given.contains(&p.name.as_str()))
-                    .map(|p| parameter(p, "="))
-                    .collect()
-            })
-            .unwrap_or_default(),
+        "params" => parameters(before.get(2), before, "=", facts),
         "meta" => metas(&[meta::RESOURCE, meta::CLONE]),
         "rsc_defaults" => metas(&[meta::RESOURCE]),
         "op" | "op_defaults" => names(&[&OP_ATTRIBUTES[2..]]),
@@ -447,6 +447,17 @@ mod tests {
         let (_, all) = candidates(Level::Configure, "primitive x ocf:p:x params ", &facts);
         let all: Vec<&str> = all.iter().map(|candidate| &*candidate.text).collect();
         assert_eq!((all.first(), all.last()), (Some(&"ip="), Some(&"utilization")), "{all:?}");
+    }
+
+    #[test]
+    fn a_fence_device_also_has_the_parameters_of_the_cluster() {
+        let facts = Facts::new(Box::new(crm_language::agents::fake::Described(
+            "<resource-agent name='x'/>",
+        )));
+        let count = |line| candidates(Level::Configure, line, &facts).1.len();
+
+        assert_eq!(count("primitive x stonith:fence_x params pcmk_host_l"), 1);
+        assert_eq!(count("primitive x ocf:p:x params pcmk_host_l"), 0);
     }
 
     #[test]

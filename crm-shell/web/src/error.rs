@@ -232,6 +232,7 @@ impl From<crm_client::Error> for Error {
             }
             E::NoSuchResource(_) | E::NoSuchNode { .. } => (refused, Code::NotFound),
             E::Failed(_) => (refused, Code::NotReached),
+            E::Unfinished(_) => (StatusCode::GATEWAY_TIMEOUT, Code::TimedOut),
             E::Prediction(_)
             | E::Invalid(_)
             | E::Declined(_)

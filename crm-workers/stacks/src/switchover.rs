@@ -14,7 +14,7 @@ use crate::wait;
 /// clients yet may be tested, because each move interrupts it.
 ///
 /// # Errors
-/// The stack has not come up on one of the two nodes. No constraint is left behind.
+/// The stack has not come up on one of the two nodes. It then returns to the other, and no constraint is left behind.
 pub fn test(dialog: &mut dyn Dialog, resources: &[String], promotable: &str) -> Outcome {
     let assessment = wait::assess(dialog)?;
     let home = promoted_on(&assessment, promotable);
@@ -61,22 +61,11 @@ fn move_to(dialog: &mut dyn Dialog, resources: &[String], promotable: &str, node
         resource: promotable.into(),
         node: Some(node.into()),
         lifetime: None,
-        wait: false,
+        wait: true,
     };
     apply(dialog, &action)?;
 
-    wait::until(dialog, promotable, |assessment| {
-        if let Some(reason) = wait::lack_of_protection(assessment, resources) {
-            return Some(reason);
-        }
-        if promoted_on(assessment, promotable).as_deref() == Some(node) {
-            return None;
-        }
-
-        let text = format!("{promotable} is not promoted on {node}");
-        let help = format!("'crm why {promotable} {node}' shows the reason");
-        Some(Message::error(text).help(help))
-    })
+    wait::until(dialog, promotable, |assessment| wait::lack_of_protection(assessment, resources))
 }
 
 /// Applies an action. Its messages are dropped, because they are about a step that the administrator has not typed.

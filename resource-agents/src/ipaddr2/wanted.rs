@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use super::announce::Packets;
 use super::kernel::{entries_of, link_by_index, link_by_name, with_step};
 use super::netlink::{Address, Link, Netlink, Plan, host_prefix, is_usable};
-use super::network::{broadcast_address, parse_prefix};
+use super::network::broadcast_address;
 use crate::declare::{Code, Context, Failure};
 
 /// The longest name of an interface or label, in bytes.
@@ -206,7 +206,7 @@ fn read_prefix(context: &Context, ip: IpAddr) -> Result<Option<u8>, Failure> {
     // An earlier release of heartbeat's IPaddr2 called the parameter `netmask`.
     let text = context.text("cidr_netmask").or(context.variable("OCF_RESKEY_netmask"));
     let Some(text) = text else { return Ok(None) };
-    if let Some(prefix) = parse_prefix(text, ip) {
+    if let Some(prefix) = crm_scalar::prefix_length(text, ip) {
         return Ok(Some(prefix));
     }
 

@@ -51,15 +51,13 @@ ms st-clone st meta master-max=1 notify=true
 location x web rule 10: a eq 1 rule 20: b eq 1
 location sets { web vip } rule 1: a eq 1 rule 2: b eq 1
 property remove-after-stop=false crmd-transition-delay=0s stonith-action=poweroff
-primitive bare ocf:x:y params fake other=1";
+primitive bare ocf:x:y params other=1";
 
 #[test]
 fn older_notation_is_converted_when_typed_or_loaded() {
     let (typed, loaded) = (File::new("pacemaker-4.0", ""), File::new("pacemaker-4.0", ""));
     let said = typed.configure(OLD);
-    for lost in ["remove-after-stop is left out", "fake is left out"] {
-        assert!(said.contains(lost), "{said}");
-    }
+    assert!(said.contains("remove-after-stop is left out"), "{said}");
     let load = format!("load update {}", loaded.write("old.crm", OLD));
     loaded.configure(&load);
     let shown = typed.show();

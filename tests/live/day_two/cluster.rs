@@ -182,7 +182,7 @@ fn roll(stage: &Stage, hosts: &[&str]) -> Result<(), Failed> {
         stage,
         first,
         "crm cluster roll -- rm /srv/patched",
-        &format!("did not take over from {second}"),
+        &format!("the standby of {second} was taken back"),
     )?;
     stage.sh(second, "crm cluster wait 300 && test -e /srv/patched && test -e /run/state-p")?;
     hosts.iter().try_for_each(|host| stage.sh(host, "rm -f /srv/fail-*").map(drop))?;

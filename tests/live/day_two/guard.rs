@@ -38,7 +38,7 @@ pub fn warnings(stage: &Stage) -> Result<(), Failed> {
     }
     actions(stage, HOSTS)?;
 
-    for command in ["node standby w1", "resource ban web w1", "resource stop mc", "cluster stop"] {
+    for command in ["node standby w1", "resource ban web w1", "cluster stop"] {
         let mut terminal = Terminal::start(stage.lab.command("w1", &["crm"])?)?;
         terminal.prompt("# ")?;
         terminal.line(command)?;
@@ -50,6 +50,15 @@ pub fn warnings(stage: &Stage) -> Result<(), Failed> {
         terminal.leave()?;
     }
     assert_eq!(actions(stage, HOSTS)?, [""; 0]);
+
+    // An outage that was asked for is stated, and is no question.
+    let mut terminal = Terminal::start(stage.lab.command("w1", &["crm"])?)?;
+    terminal.prompt("# ")?;
+    terminal.line("resource stop mc")?;
+    has(&terminal.prompt("# ")?, "web would stay down")?;
+    terminal.line("quit")?;
+    terminal.leave()?;
+    stage.sh("w1", "crm -w resource start mc")?;
 
     // The prompt does not answer from what it has read for an earlier line.
     let mut terminal = Terminal::start(stage.lab.command("w1", &["crm", "configure"])?)?;
@@ -123,8 +132,17 @@ pub fn broken_replica(stage: &Stage) -> Result<(), Failed> {
     stack(stage)?;
     stage.sh("w1", "crm -w node status-attr w2 set master-m -INFINITY")?;
 
-    let output = stage.sh("w1", "! crm -w node standby w1 2>&1")?;
-    has(&output, "mc, web would stay down: m cannot be promoted on w2")?;
+    let cause = "mc, web would stay down: m cannot be promoted on w2";
+    refuses(
+        stage,
+        "w1",
+        "crm -w node standby w1",
+        &format!("nothing was changed, because {cause}"),
+    )?;
+    assert_eq!(actions(stage, HOSTS)?, [""; 0]);
+
+    let output = stage.sh("w1", "! crm -F -w node standby w1 2>&1")?;
+    has(&output, cause)?;
     has(&output, "'crm node online w1' ends the standby")?;
 
     let output = stage.sh("w1", "crm -w configure rsc_defaults resource-stickiness=1 2>&1")?;
@@ -170,16 +188,18 @@ pub fn earlier_failures(stage: &Stage) -> Result<(), Failed> {
 
     // The service moves to w2, which is then the last usable node.
     stage.sh("w1", "touch /srv/fail-start-web && crm -w resource restart web")?;
-    refuses(stage, "w1", "crm -w resource move web w1", "web has failed on w1")?;
-    stage.sh("w1", "crm -w resource clear web")?;
-    refuses(stage, "w1", "crm -w resource ban web w2", "'crm resource clear web w2' removes")?;
-    stage.sh("w1", "crm -w resource clear web")?;
-    refuses(stage, "w1", "crm -w node standby w2", "web would stay down")?;
+    actions(stage, HOSTS)?;
+    for work in ["resource move web w1", "resource ban web w2", "node standby w2"] {
+        refuses(stage, "w1", &format!("crm -w {work}"), "nothing was changed")?;
+    }
+    assert_eq!(actions(stage, HOSTS)?, [""; 0]);
+    refuses(stage, "w1", "crm -F -w node standby w2", "web would stay down")?;
 
-    for unrelated in ["node standby w1", "configure rsc_defaults resource-stickiness=1"] {
+    for unrelated in
+        ["node standby w1", "configure rsc_defaults resource-stickiness=1", "node online w1"]
+    {
         stage.sh("w1", &format!("crm -w {unrelated}"))?;
     }
-    refuses(stage, "w1", "crm -w node online w1", "'crm node standby w1' restores the standby")?;
     refuses(stage, "w1", "crm -w resource cleanup web w2", "the change is in force, but web")?;
 
     stage.sh("w1", "crm -w node online w2")?;

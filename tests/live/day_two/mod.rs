@@ -1,7 +1,9 @@
 //! Everyday administration on real daemons, judged by what the agents were asked to do.
 
 mod cluster;
+mod corrections;
 mod guard;
+mod relocations;
 mod resources;
 mod routes;
 
@@ -21,20 +23,29 @@ const SCENES: &[Scene] = &[
     scene("routes_write_and_await_each_commit_of_a_batch", routes::steps),
     scene("routes_report_the_same_outcome", routes::outcomes),
     scene("work_that_leaves_a_service_down_warns_and_asks", guard::warnings),
-    scene("a_standby_with_a_broken_replica_warns_and_its_wait_fails", guard::broken_replica),
+    scene("a_standby_with_a_broken_replica_is_refused", guard::broken_replica),
     scene("a_standby_reports_what_it_leaves_running", guard::remnants),
     scene("waiting_includes_the_first_value_of_a_dampened_attribute", guard::dampened_rule),
     scene("a_roll_stops_if_its_command_has_broken_a_node", guard::harmful_roll),
     scene("a_standby_of_the_last_node_fails_only_after_a_failure", guard::absent_peer),
     scene("waiting_fails_only_for_an_outage_that_concerns_the_command", guard::earlier_failures),
+    scene("work_whose_start_fails_is_taken_back", relocations::failed_start),
+    scene("an_interrupted_standby_is_taken_back", relocations::interrupted),
+    scene("a_standby_without_a_wait_stays_and_every_view_names_its_end", relocations::not_awaited),
+    scene("a_restart_repeats_the_readiness_checks", corrections::fresh_checks),
+    scene("a_restart_clears_failed_starts", corrections::restart),
+    scene("a_new_resource_that_cannot_be_stopped_blocks", corrections::untried),
+    scene("slips_are_refused_with_their_meaning", corrections::slips),
+    scene("fifty_clients_at_once_all_succeed", corrections::contention),
     scene("two_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::two_nodes),
     scene("three_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::three_nodes),
     scene("a_stop_is_completed_after_a_crash_of_the_daemon", cluster::crash_during_stop),
     scene("link_numbers_with_gaps_and_loopback_names", cluster::addresses),
 ];
 
-/// Appends each start, stop, promotion and demotion to `/srv/record`. `/srv/fail-ACTION-NAME` makes one fail, and
-/// `/srv/hold-ACTION-NAME` delays it. With `/srv/absent-NAME`, a probe reports that the software is not installed.
+/// Appends each start, stop, promotion and demotion to `/srv/record`. `/srv/fail-ACTION-NAME` makes one fail, with
+/// the exit status in that file or 1, and `/srv/hold-ACTION-NAME` delays it. With `/srv/absent-NAME`, a probe reports that
+/// the software is not installed.
 const AGENT: &str = r#"#!/bin/sh
 name=${OCF_RESOURCE_INSTANCE%:*} state=/run/state-${OCF_RESOURCE_INSTANCE%:*}
 case $1 in
@@ -45,7 +56,7 @@ start | stop | promote | demote) echo "$1 $name" >> /srv/record;;
 *) exit 3;;
 esac
 while [ -e "/srv/hold-$1-$name" ]; do sleep 0.05; done
-[ ! -e "/srv/fail-$1-$name" ] || exit 1
+[ ! -e "/srv/fail-$1-$name" ] || { read -r status < "/srv/fail-$1-$name"; exit "${status:-1}"; }
 case $1 in
 start) [ "$name" != m ] || crm crm_attribute -l reboot -n master-m -v 5; echo 0 > "$state";;
 stop) rm -f "$state";;

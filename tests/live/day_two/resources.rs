@@ -124,9 +124,7 @@ fn restart_after_failure(stage: &Stage) -> Result<(), Failed> {
     on_all(stage, "touch /srv/fail-start-gb")?;
     refuses(stage, "k1", "crm resource restart g", "did not start again")?;
     on_all(stage, "rm /srv/fail-*")?;
-    refuses(stage, "k1", "crm resource restart g", "cleanup")?;
-    refuses(stage, "k1", "crm -w resource restart g", "cleanup")?;
-    stage.sh("k1", "crm -w resource cleanup g")?;
+    prints(stage, "k1", "crm resource restart g", "cleared the failures of gb")?;
     actions(stage, HOSTS).map(drop)
 }
 
@@ -379,7 +377,7 @@ pub fn failed_takeover(stage: &Stage) -> Result<(), Failed> {
     assert_eq!(actions(stage, hosts)?, ["start web w1"]);
     stage.sh("w2", "touch /srv/fail-start-web")?;
 
-    refuses(stage, "w1", "crm -w node standby w1", "'crm node online w1' ends the standby")?;
+    refuses(stage, "w1", "crm -F -w node standby w1", "'crm node online w1' ends the standby")?;
     refuses(stage, "w1", "crm -w resource cleanup web", "the change is in force, but web")?;
     // The outage is not the result of this command.
     stage.sh("w1", "crm -w node attribute w2 set rack 4")?;
@@ -389,7 +387,7 @@ pub fn failed_takeover(stage: &Stage) -> Result<(), Failed> {
     assert_eq!(actions(stage, hosts)?, ["start web w1"]);
 
     // The earlier failure still bans the resource from w2.
-    refuses(stage, "w1", "crm -w node standby w1 reboot", "the change is in force, but web")?;
+    refuses(stage, "w1", "crm -F -w node standby w1 reboot", "the change is in force, but web")?;
     stage.sh("w2", "rm /srv/fail-start-web")?;
     stage.sh("w1", "crm -w resource cleanup web")?;
     assert_eq!(actions(stage, hosts)?, ["start web w2", "stop web w1"]);

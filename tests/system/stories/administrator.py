@@ -97,6 +97,12 @@ class Administrator:
             self.evidence.waits.append(Period(began, time.monotonic()))
         return result.status == 0
 
+    def relocate(self, words: str) -> None:
+        """The same for a command that has to take itself back if it fails."""
+        began = time.monotonic()
+        if not self.change(words) and self.is_ours:
+            self.evidence.failed_relocations.append(Period(began, time.monotonic()))
+
     def ask(self, words: str, node: Host | None = None) -> Any:
         """Returns a command's JSON, or None if it has crashed or timed out."""
         if not self.is_ours:

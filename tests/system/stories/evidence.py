@@ -114,6 +114,8 @@ class Evidence:
     all_clears: list[Period] = field(default_factory=list)
     ups: list[Period] = field(default_factory=list)
     waits: list[Period] = field(default_factory=list)
+    # When a standby or a move with -w has failed.
+    failed_relocations: list[Period] = field(default_factory=list)
     # When a repair has said that it loses nothing.
     lossless_repairs: list[float] = field(default_factory=list)
     false_alarms: list[str] = field(default_factory=list)

@@ -132,6 +132,14 @@ def served(evidence: Evidence) -> Iterator[str]:
         yield f"-w succeeded in the outage after {name}"
 
 
+def taken_back(evidence: Evidence) -> Iterator[str]:
+    for relocation in evidence.failed_relocations:
+        step = evidence.step_at(relocation.began)
+        is_served = evidence.is_served_in(relocation.ended, relocation.ended + RECONNECTION)
+        if step.was_served and step.can_serve and not is_served:
+            yield f"{step.name} has failed, and has left the service down"
+
+
 def steady(evidence: Evidence) -> Iterator[str]:
     for step in evidence.steps:
         if step.allowed_moves is not None and step.moves > step.allowed_moves:
@@ -215,6 +223,7 @@ LAWS: dict[str, Callable[[Evidence], Iterator[str]]] = {
     "gentle": gentle,
     "protected": protected,
     "served": served,
+    "taken-back": taken_back,
     "steady": steady,
     "recovered": recovered,
     "resolved": resolved,

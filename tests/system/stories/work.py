@@ -22,7 +22,7 @@ class Standby(Event):
         situation.standby.add(role)
 
     def cause(self) -> None:
-        self.administrator.change(f"node standby {self.node}")
+        self.administrator.relocate(f"node standby {self.node}")
 
     def repair(self) -> bool:
         return self.anywhere(f"crm node online {self.node}")
@@ -57,7 +57,7 @@ class Move(Event):
 
     def cause(self) -> None:
         if self.administrator.is_ours:
-            self.administrator.change(f"resource move {self.service.resource} {self.node}")
+            self.administrator.relocate(f"resource move {self.service.resource} {self.node}")
         else:
             self.anywhere(f"crm_resource --move --resource {self.service.address_resource} --node {self.node}; crm_resource --wait")
         self.repair()

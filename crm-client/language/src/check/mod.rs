@@ -13,8 +13,14 @@ pub use semantic::{Context, check as semantic, is_common, unique, unknown_proper
 
 use crate::message::Severity;
 
-/// Whether a duration has a unit that does not exist. The scheduler reads only its first letters, so `5months`
-/// would be five minutes.
+/// Whether the scheduler would read a duration differently. It reads only the first letters of a unit, so `5months` is
+/// five minutes, and it drops a fraction, so `1.5m` is one minute.
+pub(crate) fn is_misread_duration(duration: &str) -> bool {
+    let fraction = duration.split_once('.').map_or("", |(_, fraction)| fraction);
+    let has_fraction = fraction.trim_start_matches('0').starts_with(|c: char| c.is_ascii_digit());
+    has_fraction || has_unknown_unit(duration)
+}
+
 fn has_unknown_unit(duration: &str) -> bool {
     const UNITS: &str = "us usec usecs microsecond microseconds ms msec msecs s sec secs second seconds \
                          m min mins minute minutes h hr hrs hour hours";
@@ -54,7 +60,8 @@ pub struct Finding {
     pub help: Option<String>,
     /// It stops a commit that is not forced.
     pub blocks: bool,
-    /// It is an error on a running cluster, although crmsh accepts it in a file.
+    /// It is an error on a running cluster, although crmsh accepts it in a file. What the object had before, or has in
+    /// an XML document, stays a warning.
     pub blocks_live: bool,
     /// A command that sets just this value only warns of it.
     pub is_tolerated_alone: bool,
@@ -102,6 +109,13 @@ impl Finding {
             self.severity = Severity::Error;
             self.blocks = true;
         }
+    }
+
+    /// The same finding, as one that [blocks on a running cluster](Finding::blocks_live).
+    #[must_use]
+    pub fn blocking_live(mut self) -> Finding {
+        self.blocks_live = true;
+        self
     }
 
     /// The same finding at an object.

@@ -7,7 +7,7 @@ use crm_core::agents::{Check, Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::cib::remote::names_connection;
 use crm_core::rules::flaws;
-use crm_core::scalar::milliseconds;
+use crm_core::scalar::{milliseconds, prefix_length};
 
 use crate::agents::{Agents, Metadata};
 use crate::configuration::{Configuration, Object, references};
@@ -48,6 +48,7 @@ pub fn check(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
         Kind::RscDefaults => {
             super::meta::check(object.id, object.element, &[meta::RESOURCE], "resource default")
         }
+        Kind::OpDefaults => operation_defaults(object),
         Kind::Fencing => fencing(context.configuration, object),
         _ => Vec::new(),
     };
@@ -78,11 +79,12 @@ pub fn unknown_properties(id: &str, set: &Element) -> Vec<Finding> {
         match properties::find(name) {
             Some(property) => {
                 let value = pair.attr("value").unwrap_or_default();
-                if let Some(wrong) = properties::wrong_value(property, value) {
-                    out.push(
-                        Finding::warning(format!("{id}: {name}='{value}': {wrong}"))
-                            .about_attribute(name),
-                    );
+                let is_duration = matches!(property.kind, properties::Kind::Time);
+                let misread = (is_duration && super::is_misread_duration(value))
+                    .then(|| "expected a whole number with one unit, such as 90s".to_string());
+                if let Some(wrong) = properties::wrong_value(property, value).or(misread) {
+                    let finding = Finding::warning(format!("{id}: {name}='{value}': {wrong}"));
+                    out.push(Finding { blocks_live: is_duration, ..finding.about_attribute(name) });
                 }
             }
             None => {
@@ -228,10 +230,16 @@ fn parameters(
             continue;
         }
         let near = nearest(name, metadata.parameters.iter().map(|p| p.name.as_str()));
-        let hint = near.map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        let hint = match near {
+            _ if meta::is_known(name) => {
+                "; it is a meta attribute, so write 'meta' before it".into()
+            }
+            Some(near) => format!("; did you mean \"{near}\"?"),
+            None => String::new(),
+        };
         let text = format!("{}: parameter \"{name}\" is not known{hint}", object.id);
         // Scripts set a parameter of their own to have a resource restarted.
-        let is_tolerated_alone = near.is_none();
+        let is_tolerated_alone = hint.is_empty();
         out.push(Finding { is_tolerated_alone, ..Finding::error(text).about_attribute(name) });
     }
 }
@@ -261,8 +269,13 @@ fn is_listed_address(word: &str) -> bool {
 /// Values by the type that the agent gives them.
 fn values(id: &str, resolved: &Element, metadata: &Metadata, out: &mut Vec<Finding>) {
     let facts = Facts::of_element(resolved);
-    let sets = resolved.children().filter(|c| c.name() == "instance_attributes");
-    for pair in sets.flat_map(Element::children) {
+    let pairs = || resolved.children_named("instance_attributes").flat_map(Element::children);
+    let ip =
+        pairs().find(|pair| pair.attr("name") == Some("ip")).and_then(|pair| pair.attr("value"));
+    let ip: Option<IpAddr> =
+        ip.filter(|_| facts.manages == Manages::Address).and_then(|ip| ip.parse().ok());
+
+    for pair in pairs() {
         let (Some(name), Some(value)) = (pair.attr("name"), pair.attr("value")) else { continue };
         let address =
             name == "ip" && matches!(facts.manages, Manages::Address | Manages::SourceAddress);
@@ -273,6 +286,14 @@ fn values(id: &str, resolved: &Element, metadata: &Metadata, out: &mut Vec<Findi
                     .about_attribute(name)
                     .help("an address looks like 192.0.2.10 or 2001:db8::10"),
             );
+            continue;
+        }
+        let is_netmask = name == "cidr_netmask" && !value.is_empty();
+        if let Some(ip) = ip.filter(|&ip| is_netmask && prefix_length(value, ip).is_none()) {
+            let text = format!("{id}: {name}: '{value}' is not a netmask for {ip}");
+            let help =
+                "write the length of the prefix, such as 24, or a mask such as 255.255.255.0";
+            out.push(Finding::error(text).about_attribute(name).help(help));
             continue;
         }
         let is_list =
@@ -299,6 +320,30 @@ fn values(id: &str, resolved: &Element, metadata: &Metadata, out: &mut Vec<Findi
     }
 }
 
+/// The attributes of an operation that are lengths of time.
+const DURATIONS: [&str; 3] = ["interval", "timeout", "start-delay"];
+
+/// Checks the value of the attribute `key` of an operation.
+fn wrong_duration(id: &str, key: &str, value: &str, operation: &str) -> Option<Finding> {
+    let is_valid = milliseconds(value).is_some() && !super::is_misread_duration(value);
+    if is_valid || value == "INFINITY" {
+        return None;
+    }
+
+    let text = format!("{id}: {key} '{value}' of {operation} is not a duration");
+    let help = "write a whole number with one unit, like 500ms, 90s or 5min";
+    Some(Finding::warning(text).blocking_live().help(help))
+}
+
+fn operation_defaults(object: &Object<'_>) -> Vec<Finding> {
+    let finding = |pair: &Element| {
+        let name = pair.attr("name").filter(|name| DURATIONS.contains(name))?;
+        let finding = wrong_duration(object.id, name, pair.attr("value")?, "every operation")?;
+        Some(finding.about_attribute(name))
+    };
+    object.element.children_named("nvpair").filter_map(finding).collect()
+}
+
 fn operations(id: &str, resolved: &Element, metadata: &Metadata, out: &mut Vec<Finding>) {
     let all = resolved.children().filter(|c| c.name() == "operations").flat_map(Element::children);
     let mut monitors: Vec<u64> = Vec::new();
@@ -308,18 +353,9 @@ fn operations(id: &str, resolved: &Element, metadata: &Metadata, out: &mut Vec<F
         if advice.is_none() && !OPERATIONS.contains(&name) {
             out.push(unknown_operation(id, at, name, metadata));
         }
-        for key in ["interval", "timeout", "start-delay"] {
-            if let Some(value) = op.attr(key)
-                && (milliseconds(value).is_none() || super::has_unknown_unit(value))
-                && value != "INFINITY"
-            {
-                let text = format!("{id}: {key} '{value}' of {name} is not a duration");
-                let finding = Finding::warning(text).about_operation(at, key);
-                out.push(Finding {
-                    blocks_live: true,
-                    ..finding.help("write it like 500ms, 10s or 5min")
-                });
-            }
+        for key in DURATIONS {
+            let wrong = op.attr(key).and_then(|value| wrong_duration(id, key, value, name));
+            out.extend(wrong.map(|finding| finding.about_operation(at, key)));
         }
         let advised = advice.and_then(|a| a.interval.as_deref());
         if let Some(wrong) = wrong_interval(op, advised, &mut monitors) {
@@ -388,9 +424,8 @@ fn constraint(configuration: &Configuration, object: &Object<'_>) -> Vec<Finding
     for node in named.filter(|n| !known(n)) {
         let near = nearest(node, nodes.iter().map(String::as_str));
         let near = near.map(|n| format!("; did you mean '{n}'?")).unwrap_or_default();
-        out.push(
-            Finding::warning(format!("{}: there is no node {node}{near}", object.id)).about(node),
-        );
+        let text = format!("{}: there is no node {node}{near}", object.id);
+        out.push(Finding::warning(text).about(node).blocking_live());
     }
     if matches!(object.kind, Kind::Colocation | Kind::Order) {
         let all = references(object.element);
@@ -455,7 +490,8 @@ fn fencing(configuration: &Configuration, object: &Object<'_>) -> Vec<Finding> {
         {
             out.push(
                 Finding::warning(format!("fencing_topology: there is no node {target}"))
-                    .about(target),
+                    .about(target)
+                    .blocking_live(),
             );
         }
         for device in level.attr("devices").unwrap_or_default().split(',') {

@@ -103,6 +103,25 @@ impl Configuration {
         Ok(found)
     }
 
+    /// Whether a cluster property, or a default of resources or operations, has this name.
+    pub fn has_setting(&self, name: &str) -> bool {
+        let sets = self.objects().into_iter().filter(|object| object.kind.is_set());
+        sets.flat_map(|set| set.element.children()).any(|pair| pair.attr("name") == Some(name))
+    }
+
+    /// Deletes the cluster properties and the defaults of this name.
+    pub fn delete_setting(&mut self, name: &str) {
+        let sets = self.objects().into_iter().filter(|object| object.kind.is_set());
+        let sets: Vec<(Kind, String)> = sets.map(|set| (set.kind, set.id.into())).collect();
+
+        for (kind, id) in sets {
+            if let Some(set) = self.element_mut(kind, &id) {
+                set.retain(|pair| pair.attr("name") != Some(name));
+            }
+        }
+        self.ids = IdStore::of(&self.root);
+    }
+
     /// The first value of `name` in the sets `tag` of an object.
     pub fn value(&self, id: &str, tag: &str, name: &str) -> Option<&str> {
         self.values(id, tag, name).first().copied()

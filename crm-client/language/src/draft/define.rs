@@ -72,12 +72,50 @@ impl Editing<'_> {
             }
         })?;
 
+        let id = statement.id.as_ref().map_or("", |reference| &reference.id);
+        let existing = self.draft.now.find(id).map(|object| object.element);
+        let mut found = Vec::new();
         for value in slips::detached(words) {
             if value.conceal(&mut statement.element) {
-                self.messages.push(warning(value.slip()));
+                found.push(value.slip());
             }
         }
+        found.extend(slips::misplaced(words, &statement, existing));
+
+        // A file with an older schema keeps such words, as it does with crmsh.
+        let is_strict = self.is_live || self.draft.now.schema() >= SchemaVersion(4, 0);
+        if is_strict && !self.force {
+            let first =
+                found.into_iter().next().or_else(|| slips::stray(words, &statement, existing));
+            if let Some(slip) = first {
+                return Err(Message { severity: Severity::Error, ..warning(slip) }.into());
+            }
+        } else {
+            self.messages.extend(found.into_iter().map(warning));
+        }
+
+        self.warn_of_foreign_node(&statement, source);
         Ok(statement)
+    }
+
+    /// The listing of another cluster begins with its nodes.
+    fn warn_of_foreign_node(&mut self, statement: &Statement, source: &Rc<Source>) {
+        let is_member =
+            statement.kind == Kind::Node && statement.element.attr("type") != Some("remote");
+        let Some(name) = statement.element.attr("uname").filter(|_| is_member && self.is_live)
+        else {
+            return;
+        };
+        if self.draft.now.all_node_names().iter().any(|known| known.eq_ignore_ascii_case(name)) {
+            return;
+        }
+
+        let place = Place { source: source.clone(), span: statement.span.clone() };
+        let text = format!("{name} is not a node of this cluster, so its entry will stay offline");
+        let help = format!(
+            "'crm cluster join' on that machine adds it; 'crm node delete {name}' removes the entry"
+        );
+        self.messages.push(Message::warning(text).at(Some(place)).help(help));
     }
 
     /// Converts a statement in older notation for the schema in use, and reports each conversion.

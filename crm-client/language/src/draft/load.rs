@@ -330,6 +330,8 @@ impl Editing<'_> {
             self.messages.push(Message::info(text));
         }
         let configuration = Configuration::new(&document);
+        self.draft.imported.extend(configuration.objects().iter().map(|object| object.id.into()));
+
         let source = Rc::new(Source { name: Some(file.to_string()), text: String::new() });
         let is_filled_in = text.lines().take(2).any(|line| line == LITERAL_DOCUMENT);
         let mut loaded = Vec::new();

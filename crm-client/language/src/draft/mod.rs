@@ -43,6 +43,8 @@ pub struct Draft {
     /// By default no secret can be read, as a server must not read its own for a client.
     pub read_secret: SecretReader,
     definitions: Definitions,
+    /// The IDs in the XML documents that have been loaded. Another cluster has accepted those objects.
+    imported: BTreeSet<String>,
     /// The findings that have been reported; each is reported once.
     reported: BTreeSet<String>,
 }
@@ -50,10 +52,18 @@ pub struct Draft {
 impl Draft {
     /// A draft without changes.
     pub fn new(start: Configuration) -> Draft {
-        let (definitions, reported) = Default::default();
+        let (definitions, imported, reported) = Default::default();
         let read_secret: SecretReader =
             |_, secret| Err(format!("the server does not read {secret}; send the value itself"));
-        Draft { now: start.clone(), start, is_partial: false, read_secret, definitions, reported }
+        Draft {
+            now: start.clone(),
+            start,
+            is_partial: false,
+            read_secret,
+            definitions,
+            imported,
+            reported,
+        }
     }
 
     /// Lets the next check report all its findings again.

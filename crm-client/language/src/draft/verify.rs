@@ -5,7 +5,8 @@ use crm_core::model::change::{self, Twins};
 use crm_core::rules::Moment;
 use crm_core::scalar::is_true;
 
-use super::Editing;
+use super::{Draft, Editing};
+use crate::agents::Agents;
 use crate::check::{self, About, Context, Finding};
 use crate::configuration::{Configuration, Object};
 use crate::message::{Message, Severity};
@@ -46,16 +47,37 @@ impl Verdict {
 impl Editing<'_> {
     /// Checks an object that was just defined. A constraint is skipped, because its resources may be defined later.
     pub fn check_object(&mut self, id: &str) {
-        let configuration = &self.draft.now;
-        let object = configuration.find(id).filter(|o| !o.kind.is_constraint());
-        let Some(object) = object.filter(|_| self.checks != Checks::Never) else { return };
-        let mut context = Context { configuration, agents: &mut *self.agents };
-        let mut findings = check::semantic(&mut context, &object);
-        findings.iter_mut().for_each(|finding| self.draft.definitions.judge(id, finding));
-        if self.is_live {
-            findings.iter_mut().for_each(Finding::apply_live_rules);
+        let is_checked = self.draft.now.find(id).is_some_and(|object| !object.kind.is_constraint());
+        if is_checked && self.checks != Checks::Never {
+            self.findings_of(id).iter().for_each(|finding| self.report(id, finding));
         }
-        findings.iter().for_each(|finding| self.report(id, finding));
+    }
+
+    /// Checks the objects that differ from those in `earlier`. Returns whether there are errors.
+    pub fn check_changes(&mut self, earlier: &Configuration) -> bool {
+        self.draft.forget_findings();
+        let findings = self.findings_since(Some(earlier));
+        findings.iter().for_each(|(id, finding)| self.report(id, finding));
+        findings.iter().any(|(_, finding)| finding.blocks)
+    }
+
+    /// What the agents' descriptions say about the object with this ID.
+    fn findings_of(&mut self, id: &str) -> Vec<Finding> {
+        let Some(object) = self.draft.now.find(id) else { return Vec::new() };
+        judged_findings(self.draft, self.agents, self.is_live, &object)
+    }
+
+    /// The findings of each object that differs from its version in `earlier`, with its ID.
+    fn findings_since(&mut self, earlier: Option<&Configuration>) -> Vec<(String, Finding)> {
+        let mut findings = Vec::new();
+        for object in self.draft.now.objects().iter().filter(|_| self.checks != Checks::Never) {
+            let old = earlier.and_then(|earlier| earlier.find(object.id));
+            if old.is_none_or(|old| old.element != object.element) {
+                let own = judged_findings(self.draft, self.agents, self.is_live, object);
+                findings.extend(own.into_iter().map(|finding| (object.id.to_string(), finding)));
+            }
+        }
+        findings
     }
 
     /// Checks the draft as of `now`: its changed objects, or `all` of them, and the configuration as a whole.
@@ -96,24 +118,14 @@ impl Editing<'_> {
 
     /// The findings that depend on agents, each with the ID of its object.
     fn object_findings(&mut self, all: bool) -> Vec<(String, Finding)> {
-        let mut findings = Vec::new();
         if self.checks == Checks::Never {
-            return findings;
+            return Vec::new();
         }
+        let earlier = (!all).then(|| self.draft.start.clone());
+        let mut findings = self.findings_since(earlier.as_ref());
+
         let (start, configuration) = (&self.draft.start, &self.draft.now);
         let mut context = Context { configuration, agents: &mut *self.agents };
-        for object in configuration.objects() {
-            if !all && start.find(object.id).is_some_and(|old| old.element == object.element) {
-                continue;
-            }
-            for mut finding in check::semantic(&mut context, &object) {
-                self.draft.definitions.judge(object.id, &mut finding);
-                if self.is_live {
-                    finding.apply_live_rules();
-                }
-                findings.push((object.id.to_string(), finding));
-            }
-        }
         findings.extend(check::unique(&mut context, start).into_iter().map(|f| (String::new(), f)));
         let twins = self.is_live.then(|| change::new_twins(start.root(), configuration.root()));
         for Twins { first: old, second: new, thing } in twins.into_iter().flatten() {
@@ -143,6 +155,31 @@ impl Editing<'_> {
             });
         }
     }
+}
+
+/// The findings of an object in a draft, with the severities that its origin calls for.
+fn judged_findings(
+    draft: &Draft,
+    agents: &mut dyn Agents,
+    is_live: bool,
+    object: &Object<'_>,
+) -> Vec<Finding> {
+    let mut findings = check::semantic(&mut Context { configuration: &draft.now, agents }, object);
+    findings.iter_mut().for_each(|finding| draft.definitions.judge(object.id, finding));
+
+    let is_strict = is_live && !draft.imported.contains(object.id);
+    if !is_strict || findings.iter().all(|finding| !finding.blocks_live) {
+        return findings;
+    }
+
+    let mut context = Context { configuration: &draft.start, agents };
+    let known = draft.start.find(object.id).map(|old| check::semantic(&mut context, &old));
+    for finding in &mut findings {
+        if known.iter().flatten().all(|old| old.text != finding.text) {
+            finding.apply_live_rules();
+        }
+    }
+    findings
 }
 
 /// The scheduler demotes and stops such an instance at once, without stopping first what needs its promoted role.

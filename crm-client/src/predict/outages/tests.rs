@@ -51,7 +51,14 @@ impl Scene {
             node: node.into(),
             reason: format!("{node} is not ready for {resource}"),
             remedy: "repair it".into(),
+            is_conclusive: false,
         });
+        self
+    }
+
+    fn rejecting(mut self, node: &str, resource: &str) -> Scene {
+        self = self.unready(node, resource);
+        self.obstacles.last_mut().unwrap().is_conclusive = true;
         self
     }
 
@@ -119,12 +126,24 @@ fn routine_work_on_a_healthy_cluster_costs_nothing() {
 }
 
 #[test]
+fn a_replica_without_a_score_may_still_get_one() {
+    let mut pair = Scene::new(2);
+    StatusMut::new(&mut pair.cib).set_transient("n2", "master-db", None);
+
+    let cost = pair.standby("n1");
+    assert_eq!(down(&cost), ["dbs", "web"]);
+    assert!(cost.outages.iter().all(|outage| outage.basis == Basis::MissingScore), "{cost:?}");
+}
+
+#[test]
 fn a_replica_that_cannot_be_promoted_takes_nothing_over() {
     let pair = Scene::new(2).attribute("n2", "master-db", "-INFINITY");
 
     let cost = pair.standby("n1");
     assert_eq!(down(&cost), ["dbs", "web"]);
-    assert!(cost.outages.iter().all(|outage| outage.is_certain && outage.lacks_promotion));
+    assert!(
+        cost.outages.iter().all(|outage| outage.basis == Basis::Failure && outage.lacks_promotion)
+    );
     assert!(cost.outages[0].to_string().contains("db cannot be promoted on n2"), "{cost:?}");
 
     assert_eq!(pair.standby("n2"), Cost::default());
@@ -136,7 +155,7 @@ fn a_failed_check_counts_only_where_the_service_has_to_start() {
 
     let cost = pair.standby("n1");
     assert_eq!(cost.outages[0].to_string(), "web would stay down: n2 is not ready for app");
-    assert!(!cost.outages[0].is_certain);
+    assert_eq!(cost.outages[0].basis, Basis::Check);
 
     assert_eq!(pair.standby("n2"), Cost::default());
     assert_eq!(pair.restart("web"), Cost::default());
@@ -149,6 +168,26 @@ fn a_restart_needs_a_node_that_accepts_the_configuration() {
 
     assert_eq!(down(&pair.restart("dbs")), ["dbs", "web"]);
     assert_eq!(pair.restart("web"), Cost::default());
+}
+
+#[test]
+fn an_outage_is_asked_for_only_if_no_repair_would_prevent_it() {
+    let basis = |scene: Scene| scene.standby("n1").outages[0].basis;
+
+    assert_eq!(basis(Scene::new(2).attribute("n2", "standby", "on")), Basis::Configuration);
+    assert_eq!(basis(Scene::new(2).rejecting("n2", "app")), Basis::ConclusiveCheck);
+    assert_eq!(basis(Scene::new(3).rejecting("n2", "app").unready("n3", "app")), Basis::Check);
+}
+
+#[test]
+fn a_start_that_would_fail_is_named_although_another_node_could_take_over() {
+    assert!(Scene::new(2).rejecting("n1", "db").restart("dbs").failed_start.is_some());
+    assert_eq!(Scene::new(2).rejecting("n2", "app").restart("web"), Cost::default());
+
+    let pair = Scene::new(2).rejecting("n2", "app");
+    let primitives = BTreeSet::from(["app".to_string()]);
+    let cost = pair.cost(Work::Move { changed: &pair.cib, primitives: &primitives, node: "n2" });
+    assert_eq!(cost.failed_start.unwrap().reasons, ["n2 is not ready for app"]);
 }
 
 #[test]

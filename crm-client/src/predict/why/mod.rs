@@ -188,7 +188,13 @@ impl Predictor<'_> {
         let service = assessment.services.into_iter().find(|service| service.has_part(name));
         let Some(service) = service.and_then(|own| self.filter.service(own)) else { return Ok(()) };
 
-        if service.is_running() {
+        let way_back =
+            assessment.ways_back.get(&service.name).filter(|_| self.filter.shows_reasons());
+        if let Some(command) = way_back {
+            let name = &service.name;
+            explanation.text =
+                format!("{name} is down; '{command}' ends the outage\n\n{}", explanation.text);
+        } else if service.is_running() {
             explanation.text = format!("{}\n\n{}", verdict::text(&service, now), explanation.text);
         }
         explanation.json["service"] = json!(service);

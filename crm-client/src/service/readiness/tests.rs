@@ -95,7 +95,7 @@ fn a_program_that_only_the_unit_of_the_standby_names_is_missed() {
 fn only_a_missing_file_is_to_be_restored() {
     let remedy = |need, outcome| {
         let check = Check { need, ..report(outcome).checks.remove(0) };
-        Defect { node: "n2", check: &check, reason: String::new() }.remedy()
+        Defect { node: "n2", check: &check, reason: String::new(), is_conclusive: false }.remedy()
     };
     let absent = || Outcome::Absent(String::new());
 

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use crm_client::Client;
 use crm_client::access::shadow::revision_of;
 use crm_client::access::{FileAccess, origin, shadow};
 use crm_client::failure::{Failure, Outcome};
+use crm_client::{Before, Client};
 use crm_core::cib::{self, Element};
 use crm_core::model::status;
 use crm_language::configuration::Configuration;
@@ -275,8 +275,10 @@ fn preview_copy(session: &mut Session, copy: &Element) -> Outcome {
 }
 
 /// Returns the CIB that it has replaced.
-fn commit_copy(session: &mut Session, copy: &Element, name: &str) -> Result<Element, Failure> {
-    let (before, mut terms) = (session.access.cib()?, terms(session));
+fn commit_copy(session: &mut Session, copy: &Element, name: &str) -> Result<Before, Failure> {
+    let cib = session.access.cib()?;
+    let before = Client::new(session.access.as_mut()).before(cib);
+    let mut terms = terms(session);
     terms.note.command = format!("crm cib commit {name}");
     if session.access.is_live() {
         with_client(session, |client| {
@@ -284,7 +286,7 @@ fn commit_copy(session: &mut Session, copy: &Element, name: &str) -> Result<Elem
             client.commit(changeset.as_commit(), &terms)
         })?;
     } else {
-        let mut base = before.clone();
+        let mut base = Element::clone(&before);
         crm_client::access::take_versions(&mut base, copy);
         let configuration = copy.child("configuration").ok_or("the copy has no configuration")?;
         session.access.commit(&base, configuration, &terms.note.command)?;

@@ -43,8 +43,9 @@ pub(super) fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
     let mut ids = Vec::new();
     let mut missing = None;
     for (at, id) in words.iter().enumerate().filter(|(_, word)| !is_option(word)) {
-        match result.require(id) {
-            Ok(_) => ids.push(id.clone()),
+        match result.require(id).map(drop) {
+            Ok(()) => ids.push(id.clone()),
+            Err(_) if result.has_setting(id) => result.delete_setting(id),
             Err(_) if force => {}
             Err(error) => missing = Some(Message::error(error.to_string()).at(call.place(at))),
         }

@@ -208,7 +208,8 @@ pub fn in_editor(session: &Session, file: &std::path::Path) -> Outcome {
         .status()
         .map_err(|e| Failure::from(format!("edit: {e}")))?;
     if !status.success() {
-        return Err(format!("edit: '{editor}' failed ({status}); nothing was changed").into());
+        let text = format!("edit: '{editor}' failed ({status}); nothing was changed");
+        return Err(Message::error(text).help("the variable EDITOR names another editor").into());
     }
     Ok(())
 }
@@ -255,7 +256,8 @@ pub fn edit(session: &mut Session, call: &Call<'_>) -> Outcome {
         let heard = session.printer.captured.replace(String::new());
         let colour = std::mem::replace(&mut session.printer.colour, false);
         let outcome = editor::edit(session, |editing| {
-            editing.replace_unless_emptied(&names, edited.clone(), xml)
+            editing.replace_unless_emptied(&names, edited.clone(), xml)?;
+            Ok(editing.check_changes(&before))
         });
         let failed = session.failed;
         if let Err(failure) = outcome.as_ref()
@@ -269,25 +271,28 @@ pub fn edit(session: &mut Session, call: &Call<'_>) -> Outcome {
         session.printer.colour = colour;
         session.printer.print(&said);
 
+        // Every fault as a comment above the text; they are taken out when it is read.
+        let faults: String = said.lines().map(|l| format!("#! {l}\n")).collect();
+        text = if xml { edited } else { format!("{faults}{edited}") };
+
+        // An invalid value may stay, because a commit can be forced.
+        if matches!(outcome, Ok(true)) && session.decide("Edit again") == Some(true) {
+            open(session)?.now = before;
+            continue;
+        }
+
         // The user must see the warning before its question, so this is not captured.
-        let outcome = outcome.and_then(|()| {
+        let outcome = outcome.and_then(|_| {
             confirm_deletions(session, before).inspect_err(|_| session.note("nothing was changed"))
         });
-        match outcome {
-            Ok(()) => {
-                session.edited = (!session.interactive).then_some(file);
-                return Ok(());
-            }
-            Err(_) => {
-                match session.decide("Edit again") {
-                    Some(true) => {}
-                    Some(false) => return Err(Failure::Said),
-                    None => return Err(set_aside(session, file)),
-                }
-                // Every fault as a comment above the text; they are taken out when it is read.
-                let faults: String = said.lines().map(|l| format!("#! {l}\n")).collect();
-                text = if xml { edited } else { format!("{faults}{edited}") };
-            }
+        if outcome.is_ok() {
+            session.edited = (!session.interactive).then_some(file);
+            return Ok(());
+        }
+        match session.decide("Edit again") {
+            Some(true) => {}
+            Some(false) => return Err(Failure::Said),
+            None => return Err(set_aside(session, file)),
         }
     }
 }

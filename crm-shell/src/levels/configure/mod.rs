@@ -37,24 +37,20 @@ const fn statement(
 pub const COMMANDS: &[Command] = &[
     statement(Kind::Node, "node", "node [<id>:] <name>[:<type>] [attributes n=v ...] [utilization n=v ...]", "define a node, or attributes of one"),
     statement(Kind::Primitive, "primitive", "primitive <id> {[class:[provider:]]type | @template} [params n=v ...] [meta n=v ...] [op <name> n=v ...]", "define a resource")
-        .old(&["resource"])
-        .help("For example: primitive vip IPaddr2 params ip=192.0.2.10 cidr_netmask=24 op monitor interval=10s timeout=20s"),
+        .old(&["resource"]),
     statement(Kind::Template, "rsc_template", "rsc_template <id> [class:[provider:]]type [params n=v ...] [meta n=v ...] [op ...]", "define what several resources have in common"),
     statement(Kind::Group, "group", "group <id> <rsc> [<rsc> ...] [params n=v ...] [meta n=v ...]", "resources that start in this order on one node"),
-    statement(Kind::Clone, "clone", "clone <id> <rsc> [params n=v ...] [meta n=v ...]", "run a resource or group on several nodes")
-        .help("With 'meta promotable=true' some of the instances are promoted."),
+    statement(Kind::Clone, "clone", "clone <id> <rsc> [params n=v ...] [meta n=v ...]", "run a resource or group on several nodes"),
     statement(Kind::Master, "ms", "ms <id> <rsc> [params n=v ...] [meta n=v ...]", "old notation of 'clone ... meta promotable=true'").aliases(&["master"]),
     statement(Kind::Bundle, "bundle", "bundle <id> {docker|podman} n=v ... [network n=v ...] [storage ...] [primitive <rsc>] [meta n=v ...]", "run a resource in containers")
         .help("'podman' needs the schema pacemaker-4.0, which 'upgrade' brings."),
-    statement(Kind::Location, "location", "location <id> {<rsc> | /pattern/ | { <rsc> ... }} [role=R] {<score>: <node> | rule ...}", "prefer or forbid nodes")
-        .help("For example: location web-on-n1 web 50: node1\nScores: a number, inf, -inf. Rules: rule [<score>:] <attribute> eq <value> [and|or ...], defined <attribute>, date spec hours=9-16 ..."),
+    statement(Kind::Location, "location", "location <id> {<rsc> | /pattern/ | { <rsc> ... }} [role=R] {<score>: <node> | rule ...}", "prefer or forbid nodes"),
     statement(Kind::Colocation, "colocation", "colocation <id> <score>: <rsc>[:<role>] <rsc>[:<role>] ...", "keep resources together, or apart with a negative score").old(&["collocation"]),
     statement(Kind::Order, "order", "order <id> [Mandatory:|Optional:|Serialize:] <rsc>[:<action>] <rsc>[:<action>] ... [symmetrical=bool]", "start (or promote, ...) one thing after the other"),
     statement(Kind::Ticket, "rsc_ticket", "rsc_ticket <id> <ticket>: <rsc>[:<role>] ... [loss-policy=P]", "run only where the ticket is"),
     statement(Kind::Monitor, "monitor", "monitor <rsc>[:<role>] <interval>[:<timeout>]", "add a monitor operation \
                         to a resource"),
-    statement(Kind::Property, "property", "property [<set>:] <name>=<value> ...", "set cluster properties")
-        .help("'get_property' lists their current values; 'property <name> --help' explains one."),
+    statement(Kind::Property, "property", "property [<set>:] <name>=<value> ...", "set cluster properties"),
     statement(Kind::RscDefaults, "rsc_defaults", "rsc_defaults [<set>:] <name>=<value> ...", "set meta attributes of all resources"),
     statement(Kind::OpDefaults, "op_defaults", "op_defaults [<set>:] <name>=<value> ...", "set attributes of all operations"),
     statement(Kind::Fencing, "fencing_topology", "fencing_topology [<node>:] <device>[,<device> ...] ...", "which devices fence a node, and in which order").aliases(&["fencing-topology"]),
@@ -68,9 +64,7 @@ pub const COMMANDS: &[Command] = &[
         .help("'ids' keeps every id that is not automatic, so that nothing is lost; 'save' and 'edit' always do."),
     Command::new("edit", "edit [xml] [<id> ...]", "edit objects in $EDITOR", (0, None), &[Argument::Object], Action::Run(load::edit)),
     Command::new("filter", "filter <program> [xml] [<id> ...]", "pass objects as text through a program", (1, None), &[Argument::Any, Argument::Object], Action::Run(load::filter)),
-    Command::new("delete", "delete [--force] <id> [<id> ...]", "delete objects", (1, None), &[Argument::Object], Action::Run(delete::delete)).old(&["rm"])
-        .help("A running resource is deleted only with --force, or if it is unmanaged, is being stopped, or the cluster is in\n\
-               maintenance mode. A group is dissolved, and its members keep running."),
+    Command::new("delete", "delete [--force] <id> [<id> ...]", "delete objects, properties or defaults", (1, None), &[Argument::Object], Action::Run(delete::delete)).old(&["rm"]),
     Command::new("default-timeouts", "default-timeouts <id> [<id> ...]", "set the timeouts that the agents \
                         recommend", (1, None), &[Argument::Resource], Action::Run(default_timeouts)).aliases(&["default_timeouts"]),
     Command::new("rename", "rename <old> <new>", "rename an object", (2, Some(2)), &[Argument::Object], Action::Run(rename))
@@ -81,9 +75,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new("get_property", "get_property [--true] [<name> ...]", "print cluster properties", (0, None), &[Argument::Property], Action::Run(get_property)).old(&["get-property"]),
     Command::new("refresh", "refresh", "discard uncommitted changes and reload the configuration", (0, Some(0)), &[], Action::Run(refresh)),
     Command::new("erase", "erase [nodes]", "delete everything, or the nodes", (0, Some(1)), &[Argument::OneOf(&["nodes"])], Action::Run(delete::erase)),
-    Command::new("load", "load [xml] [--compat] {replace|update|push} <file>", "read objects from a file", (0, Some(4)), &[Argument::OneOf(&["replace", "update", "push", "xml", "--compat"]), Argument::File], Action::Run(load::load))
-        .help("With --compat a dump of an older cluster is converted to the current syntax: ms becomes a promotable clone, Master\n\
-               and Slave become Promoted and Unpromoted, obsolete properties are moved or dropped; each change is reported."),
+    Command::new("load", "load [xml] [--compat] {replace|update|push} <file>", "read objects from a file", (0, Some(4)), &[Argument::OneOf(&["replace", "update", "push", "xml", "--compat"]), Argument::File], Action::Run(load::load)),
     Command::new("save", "save [xml] [<id> ...] <file>", "write objects to a file", (0, None), &[Argument::File], Action::Run(load::save)),
     Command::new("verify", "verify", "check everything", (0, Some(0)), &[], Action::Run(verify)),
     Command::new("validate-all", "validate-all <rsc>", "let the agent check the parameters of a resource", (1, Some(1)), &[Argument::Resource], Action::Run(validate_all)).aliases(&["validate_all"]),

@@ -41,18 +41,15 @@ pub const COMMANDS: &[Command] = &[
     Command::new("locate", "locate [<rsc> ...]", "the nodes that resources run on", (0, None), RSC, Action::Run(locate)),
     Command::new("start", "start <rsc> [<rsc> ...]", "start resources", (0, None), RSC, Action::Run(start)),
     Command::new("stop", "stop <rsc> [<rsc> ...]", "stop resources", (0, None), RSC, Action::Run(stop)),
-    Command::new("restart", "restart <rsc> [<rsc> ...]", "stop resources and start them again", (0, None), RSC, Action::Run(restart))
-        .help("Waits, and fails unless everything that ran before runs again, or if a failure keeps a part of the resource down. The cluster completes the restart even if the command is interrupted."),
+    Command::new("restart", "restart <rsc> [<rsc> ...]", "stop resources and start them again", (0, None), RSC, Action::Run(restart)),
     Command::new("promote", "promote <rsc>", "let a promotable clone have promoted instances", (1, Some(1)), RSC, Action::Run(promote)),
     Command::new("demote", "demote <rsc>", "demote all instances of a promotable clone", (1, Some(1)), RSC, Action::Run(demote)),
     Command::new("manage", "manage <rsc>", "let the cluster manage a resource again", (1, Some(1)), RSC, Action::Run(manage)),
     Command::new("unmanage", "unmanage <rsc>", "keep monitoring a resource, but do not start or stop it", (1, Some(1)), RSC, Action::Run(unmanage)),
     Command::new("maintenance", "maintenance <rsc> [on|off]", "do not start, stop or monitor a resource", (1, Some(2)), &[Argument::Resource, Argument::OneOf(&["on", "off"])], Action::Run(maintenance)),
     Command::new("move", "move <rsc> [<node>] [<lifetime>] [force] [--wait]", "move a resource to another node", (1, Some(5)), RSC_NODE, Action::Run(do_move))
-        .old(&["migrate"])
-        .help("Leaves a constraint (cli-prefer-... or cli-ban-...) until 'clear'. With a lifetime, such as 10m, 2h or PT10M, the cluster removes it when that expires. --wait refuses a move that is not possible now; otherwise it waits until the resource runs there and removes the constraint, unless the resource would then move again. A move that fails is withdrawn. For a promotable clone, the promoted role moves."),
-    Command::new("ban", "ban <rsc> [<node>] [<lifetime>] [force]", "keep a resource off a node", (1, Some(4)), RSC_NODE, Action::Run(ban))
-        .help("Until 'clear', or for a lifetime as in 'move'."),
+        .old(&["migrate"]),
+    Command::new("ban", "ban <rsc> [<node>] [<lifetime>] [force]", "keep a resource off a node", (1, Some(4)), RSC_NODE, Action::Run(ban)),
     Command::new("clear", "clear <rsc> [<node>]", "remove the constraints that move and ban created", (1, Some(2)), RSC_NODE, Action::Run(clear)).aliases(&["unban"]).old(&["unmove", "unmigrate"]),
     Command::new("cleanup", "cleanup [<rsc>] [<node>] [force]", "clear the failures of a resource and of everything in it", (0, Some(3)), RSC_NODE, Action::Run(cleanup)),
     Command::new("refresh", "refresh [<rsc>] [<node>] [force]", "clear the operation history and probe again", (0, Some(3)), RSC_NODE, Action::Run(refresh)).old(&["reprobe"]),

@@ -30,6 +30,10 @@ fn arguments(session: &mut Session, call: &Call<'_>) -> Result<Arguments, Failur
         match (word.as_str(), require_node(configuration, &word)) {
             ("force", _) => found.force = true,
             ("--wait", _) => found.wait = true,
+            (_, Ok(())) if found.node.is_some() => {
+                let text = format!("{word} is a second node; name only one");
+                return Err(Message::error(text).at(call.place(at)).into());
+            }
             (_, Ok(())) => found.node = Some(word),
             _ if Lifetime::resembles(&word) => found.lifetime = Some(word.parse()?),
             (_, Err(error)) => return Err(no_node(&word, &error).at(call.place(at)).into()),
@@ -47,18 +51,31 @@ pub(super) fn do_move(session: &mut Session, call: &Call<'_>) -> Outcome {
     // At the prompt, a move without a target need not be forced in a file either.
     let force = force || node.is_none() && session.interactive && !session.access.is_live();
     let action = Action::Move { resource: call.arguments[0].text.clone(), node, lifetime, wait };
+    apply(session, call, &action, force, false)
+}
+
+pub(super) fn ban(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let Arguments { node, lifetime, force, wait } = arguments(session, call)?;
+    let action = Action::Ban { resource: call.arguments[0].text.clone(), node, lifetime };
+    apply(session, call, &action, force, wait)
+}
+
+/// Carries out an action whose words may stand for the options `-F` and `-w`.
+fn apply(
+    session: &mut Session,
+    call: &Call<'_>,
+    action: &Action,
+    force: bool,
+    wait: bool,
+) -> Outcome {
     session.editor = None;
     let terms = crate::request::terms(session);
     let outcome = crate::request::with_client(session, |client| {
         client.settings.force |= force;
-        client.apply(&action, terms)
+        client.settings.wait |= wait;
+        client.apply(action, terms)
     });
     outcome.map(drop).map_err(|error| crate::request::explain(session, call, error))
-}
-
-pub(super) fn ban(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let Arguments { node, lifetime, .. } = arguments(session, call)?;
-    act(session, call, Action::Ban { resource: call.arguments[0].text.clone(), node, lifetime })
 }
 
 pub(super) fn clear(session: &mut Session, call: &Call<'_>) -> Outcome {

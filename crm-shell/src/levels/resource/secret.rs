@@ -5,7 +5,7 @@
 
 use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
 
-use crm_api::proto::SecretUpdate;
+use crm_api::proto::{CleanupRequest, SecretUpdate};
 use crm_api::trouble::Trouble;
 use crm_client::failure::{Failure, Outcome};
 use crm_client::paths;
@@ -47,7 +47,8 @@ pub fn secret(session: &mut Session, call: &Call<'_>) -> Outcome {
                     "{id} is not restarted; its agent gets the new {name} from now on. If it is read only at a start, run 'crm resource restart {id}'"
                 ));
             }
-            refer(session, id, name, REFERENCE)
+            refer(session, id, name, REFERENCE)?;
+            try_again(session, id)
         }
         ("stash", None) => {
             let value = given.ok_or_else(|| missing(call, id, name))?;
@@ -116,6 +117,21 @@ fn is_started_service(session: &mut Session, id: &str) -> bool {
     let definition = cib.child("configuration").and_then(|configuration| configuration.find_id(id));
     let is_device = definition.is_some_and(|primitive| primitive.attr("class") == Some("stonith"));
     !is_device && Places::of(&cib).is_running(id)
+}
+
+/// Clears the failures of a resource that is down, which the lack of its secret may have caused.
+fn try_again(session: &mut Session, id: &str) -> Outcome {
+    let cib = session.access.cib()?;
+    if !session.access.is_live() || Places::of(&cib).is_running(id) {
+        return Ok(());
+    }
+
+    let request = CleanupRequest { resource: id.into(), failed_only: true, ..Default::default() };
+    let cleaned = session.access.cleanup(&request)?;
+    if !cleaned.is_empty() {
+        session.note(format!("cleared the failures of {}", cleaned.join(", ")));
+    }
+    Ok(())
 }
 
 /// A file that this node could not replace has an old value.

@@ -113,6 +113,24 @@ class Units(LabTest):
         self.assertIn("bare: a stop may take 20s", added)
         first.run("crm -w configure delete bare")
 
+    def test_a_restart_with_a_configuration_that_the_server_rejects_is_refused(self) -> None:
+        self.manage("nginx")
+        active = next(host for host in self.hosts if host.is_active("nginx"))
+        active.wait_for("crm cluster health")
+        server = active.run("cat /run/nginx.pid")
+
+        for host in self.hosts:
+            host.write("/etc/nginx/conf.d/new.conf", "server { listen 8081 }\n")
+        result = active.attempt("crm resource restart app")
+        for host in self.hosts:
+            host.run("rm /etc/nginx/conf.d/new.conf")
+
+        self.assertEqual(result.status, 1)
+        self.assertRegex(result.output, "nothing was changed.*nginx rejects its configuration")
+        self.assertEqual(active.run("cat /run/nginx.pid"), server)
+
+        active.run("crm resource restart app")
+
     def test_a_node_that_does_not_start_at_boot_is_mentioned(self) -> None:
         host = self.hosts[0]
         for command, is_mentioned in ("disable", True), ("enable", False):

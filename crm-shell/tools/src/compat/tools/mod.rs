@@ -128,8 +128,6 @@ const STALE: Exit = Exit(103);
 const REFUSED: Exit = Exit(106);
 /// The code for a change of one thing where several are there.
 const MULTIPLE: Exit = Exit(109);
-/// How often a change is tried that others' changes overtake.
-const ATTEMPTS: u64 = 40;
 
 /// One run of a command: what was asked, where it reads and changes, where it writes.
 struct Run<'a> {
@@ -462,15 +460,14 @@ impl Run<'_> {
         &mut self,
         mut attempt: impl FnMut(&mut Self) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        for tries in 1..ATTEMPTS {
+        let mut attempts = crm_client::contention::Attempts::begin();
+        loop {
             match attempt(self) {
-                Err(failure) if failure.exit == STALE && self.access.is_live() => {
-                    std::thread::sleep(Duration::from_millis(5 * tries));
-                }
+                Err(failure)
+                    if failure.exit == STALE && self.access.is_live() && attempts.pause() => {}
                 outcome => return outcome,
             }
         }
-        attempt(self)
     }
 
     /// Makes the configuration that of `changed`, if it is still that of `base`.

@@ -6,7 +6,7 @@ use crm_core::scheduler::model::{Cluster, NodeIx, Role, View as _};
 
 /// A primitive that works on at least one node.
 #[derive(Clone, Debug)]
-pub(super) struct Part {
+pub(crate) struct Part {
     /// The name in messages: that of its service, or of the instance of a unique clone.
     pub name: String,
     /// The top-level resource.
@@ -18,7 +18,7 @@ pub(super) struct Part {
 }
 
 /// A part that a later state lacks.
-pub(super) struct Loss<'a> {
+pub(crate) struct Loss<'a> {
     pub part: &'a Part,
     /// It still runs, but is promoted nowhere.
     pub is_demoted: bool,
@@ -73,8 +73,13 @@ impl Load {
         parts.any(|part| part.primitive == resource || part.service == resource && part.is_promoted)
     }
 
+    /// Whether everything that works here also works in `after`.
+    pub(crate) fn is_kept_in(&self, after: &Load) -> bool {
+        self.losses(after).is_empty()
+    }
+
     /// What works here, and not in `after`.
-    pub(super) fn losses(&self, after: &Load) -> Vec<Loss<'_>> {
+    pub(crate) fn losses(&self, after: &Load) -> Vec<Loss<'_>> {
         let mut losses = Vec::new();
         for (key, part) in &self.0 {
             match after.0.get(key) {

@@ -133,7 +133,7 @@ class Changes(FilesTest):
         self.apply("primitive once systemd:once\nprimitive c Dummy\ngroup g once c\nprimitive own stonith:my_fence params pcmk_host_list=node1,node2")
         self.one.run("crm cluster fence-test | grep own; crm node standby node2 --wait; crm_mon -1 | grep 'node2: standby'; crm node online --all -y")
         self.one.run("crm configure property default-action-timeout=77s; crm configure show op-options | grep timeout=77s")
-        self.one.run("crm configure primitive d Dummy op monitor interval=10s timeout 90s; crm_resource --cleanup --expired")
+        self.one.run("crm configure primitive d Dummy op monitor interval=10s timeout=90s; crm_resource --cleanup --expired")
         self.assertEqual(self.one.run("crm_attribute -n x -v 1; crm_attribute -q -n x -v 2 -G"), "1")
         self.assertEqual(self.one.attempt("crm -w", "resource stop c\nresource meta c show nosuch\nresource start c\n").status, 1)
         self.assertEqual(self.one.run("crm resource meta c show target-role"), "Started")

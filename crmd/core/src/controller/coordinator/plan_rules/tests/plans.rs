@@ -139,7 +139,16 @@ fn a_failed_stop_of_an_untried_resource_fences_nobody() {
     for is_untried in [false, true] {
         let mut cx = with(context(&[]), &[A, DEVICE], "", &[(2, "a", "stop", 1)]);
         let value = is_untried.then_some("start");
-        cx.cib.tamper(|cib| _ = StatusMut::new(cib).set_transient("n2", "#untried-a", value));
+        cx.cib.tamper(|cib| {
+            StatusMut::new(cib).set_transient("n2", "#untried-a", value);
+
+            // A failed operation is recorded twice, and its key selects the `on-fail` that applies.
+            let history = cib.child_or_insert("status").find_id_mut("a").unwrap();
+            let stop = history.child_or_insert("lrm_rsc_op");
+            stop.set_attr("operation_key", "a_stop_0");
+            let failure = stop.clone();
+            history.push(failure.with("id", "a_last_failure_0"));
+        });
 
         let Plan(selection) = Plan::of(&cx);
         let fences = selection.graph.included().any(|(_, action)| action.operation == "stonith");

@@ -175,6 +175,6 @@ class ReleasedScripts(unittest.TestCase):
         self.assertGreater(compared, 200)
         self.assertGreater(with_work, 50)
 
-        corrected = lines("corrected")
+        corrected = [line.replace("\\n", "\n") for line in lines("corrected")]
         self.assertEqual({command: reason for command, reason in broken.items() if command not in corrected}, {})
         self.assertEqual(sorted(broken), sorted(corrected), "a listed correction makes no difference")

@@ -112,11 +112,14 @@ impl Objections {
         };
 
         let mut steps = cause.remedies.clone();
-        if let Some(outage) = outage.filter(|it| it.basis == Basis::Failure && !it.lacks_promotion)
+        if let Some(outage) =
+            outage.filter(|outage| outage.basis == Basis::Failure && !outage.lacks_promotion)
         {
             let cleanups = outage.services.iter().take(1);
             steps.extend(
-                cleanups.map(|it| format!("after the repair, run 'crm resource cleanup {it}'")),
+                cleanups.map(|service| {
+                    format!("after the repair, run 'crm resource cleanup {service}'")
+                }),
             );
         }
         steps.push("-F accepts the outage".into());

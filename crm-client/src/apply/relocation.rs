@@ -81,8 +81,13 @@ fn leaves_no_node(action: &Action, cluster: &Cluster) -> bool {
 fn places(cluster: &Cluster) -> BTreeMap<Place, &Resource> {
     let mut places = BTreeMap::new();
 
-    for instance in cluster.resources.iter().filter(|it| it.is_primitive() && !it.is_fence_device) {
-        let is_being_promoted = instance.pending.as_ref().is_some_and(|it| it.0 == Task::Promote);
+    for instance in cluster
+        .resources
+        .iter()
+        .filter(|resource| resource.is_primitive() && !resource.is_fence_device)
+    {
+        let is_being_promoted =
+            instance.pending.as_ref().is_some_and(|pending| pending.0 == Task::Promote);
         if instance.promotable && instance.role != Role::Promoted && !is_being_promoted {
             continue;
         }
@@ -227,8 +232,9 @@ impl Client<'_> {
             Action::Standby { nodes, .. } => {
                 let cluster = as_it_is(before)?;
                 let mut drained = nodes.clone();
-                drained
-                    .retain(|name| cluster.node_named(name).is_some_and(|it| !cluster[it].standby));
+                drained.retain(|name| {
+                    cluster.node_named(name).is_some_and(|node| !cluster[node].standby)
+                });
                 self.carry_out(&Action::Online(drained), terms).map(drop)
             }
             Action::Move { resource, .. } | Action::Ban { resource, .. } => {

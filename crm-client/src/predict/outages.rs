@@ -153,8 +153,10 @@ impl Predictor<'_> {
             }
             Work::Restart(_) => {
                 let cluster = scheduler::status(&Input::new(self.base(), self.settings.now));
-                let instances =
-                    cluster.resources.iter().filter(|it| *it.xml_id == *obstacle.resource);
+                let instances = cluster
+                    .resources
+                    .iter()
+                    .filter(|instance| *instance.xml_id == *obstacle.resource);
                 let mut hosts = instances.flat_map(|instance| &instance.active_on);
                 hosts.any(|&node| *cluster[node].name == *obstacle.node)
             }
@@ -329,7 +331,10 @@ fn explained(
             crm_assess::explain(plan, instances.collect(), *is_demoted).reasons
         });
         let basis = basis_of(loss);
-        match outages.iter_mut().find(|it| it.cause.reasons == reasons && it.basis == basis) {
+        match outages
+            .iter_mut()
+            .find(|known| known.cause.reasons == reasons && known.basis == basis)
+        {
             Some(outage) => {
                 outage.services.push(part.name.clone());
                 outage.lacks_promotion |= is_demoted;

@@ -98,8 +98,9 @@ impl Assessment {
     fn holds(&self) -> impl Iterator<Item = Hold<'_>> {
         let nodes = self.cluster.nodes.iter();
         let resting = nodes.filter(|node| node.online && node.standby && !node.standby_on_fail);
-        let constraints = requests::requests(&self.cib)
-            .filter_map(|it| Some(Hold::Constraint { id: it.id()?, resource: it.attr("rsc")? }));
+        let constraints = requests::requests(&self.cib).filter_map(|constraint| {
+            Some(Hold::Constraint { id: constraint.id()?, resource: constraint.attr("rsc")? })
+        });
 
         resting.map(|node| Hold::Standby(&node.name)).chain(constraints)
     }

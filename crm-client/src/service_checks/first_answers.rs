@@ -75,7 +75,9 @@ impl Client<'_> {
         let mut text = format!("{} has not passed its check on {}", run.service, run.node);
 
         let impairments = Impairment::all(self.access);
-        let own = impairments.iter().find(|it| it.resource == run.subject && it.node == run.node);
+        let own = impairments
+            .iter()
+            .find(|impairment| impairment.resource == run.subject && impairment.node == run.node);
         text.extend(own.map(|impairment| format!(": {}", impairment.text)));
 
         Reason::new(text).help("'crm status' shows what the cluster does about it")

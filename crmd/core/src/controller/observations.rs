@@ -39,7 +39,7 @@ impl Observations {
         self.drbd.iter().flat_map(|(node, all)| all.iter().map(|status| (*node, status)))
     }
 
-    /// The newest ledger with its serial number, which is 0 if there is none.
+    /// The newest ledger with its serial number, which is 0 before the watch has first run.
     pub fn ledger(&self) -> &(u64, Bytes) {
         &self.ledger
     }

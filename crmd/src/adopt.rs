@@ -4,6 +4,7 @@
 //! and `pacemaker`, which are other names of ours there. The files stay where they are, so that a playbook that runs again
 //! finds nothing to change: cluster.conf becomes a symbolic link, and our key a hard link.
 
+mod cib_copy;
 mod destruction;
 mod pair;
 
@@ -16,14 +17,14 @@ use crm_api::trouble::Trouble;
 use crm_messaging::config::{AuthKey, ClusterConf};
 use crmd_core::files;
 
+pub use self::cib_copy::CibCopy;
+use self::cib_copy::pacemaker_has_run;
 use self::pair::{Pair, Source, link};
 use crate::running;
 
 /// Corosync's files. Where it is installed, they are its own.
 const CONF: &str = "etc/corosync/corosync.conf";
 const KEY: &str = "etc/corosync/authkey";
-/// Who comes from Pacemaker has this, and decides himself when: `crm cluster import`.
-const CIB: &str = "var/lib/pacemaker/cib/cib.xml";
 
 /// In the state directory; see [`Pair::imported`].
 const IMPORTED_CONF: &str = "imported-conf-digest";
@@ -67,7 +68,7 @@ impl Places {
             return [None, None];
         }
         let [conf, key] = self.pairs();
-        let is_unused = || !pacemaker_has_run(&self.root.join(CIB));
+        let is_unused = || !pacemaker_has_run(&self.root);
         let is_new_setup = conf.replaced().is_none() && conf.is_theirs_newer() && is_unused();
         let new_key = || match is_new_setup && key.is_split() {
             true => Some(Source::Theirs),
@@ -89,14 +90,14 @@ impl Places {
         for pair in self.pairs() {
             let _ = fs::remove_file(pair.imported);
         }
+        cib_copy::forget(self);
     }
 
     /// The problems of files that differ. Call it regularly, because it also follows the files that are linked.
     pub(crate) fn differences(&self, node: &str) -> Vec<Trouble> {
         let pairs = self.pairs();
-        let was_imported = || {
-            !crm_lrm::neighbors::has_corosync(&self.root) && pacemaker_has_run(&self.root.join(CIB))
-        };
+        let was_imported =
+            || !crm_lrm::neighbors::has_corosync(&self.root) && pacemaker_has_run(&self.root);
         for pair in &pairs {
             pair.remember();
             pair.remember_original(was_imported);
@@ -249,28 +250,23 @@ fn failed(path: &Path) -> impl FnOnce(io::Error) -> String {
     move |error| format!("{}: {error}", path.display())
 }
 
-/// Playbooks put a property into a CIB of their own making before the first start. Only Pacemaker's has nodes.
-fn pacemaker_has_run(cib: &Path) -> bool {
-    let has_nothing = |text: String| !text.contains("<node ") && !text.contains("<primitive ");
-    cib.exists() && !fs::read_to_string(cib).is_ok_and(has_nothing)
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::{Duration, SystemTime};
 
     use super::*;
 
-    const TEXT: &str = "totem {\n  cluster_name: web\n}\nnodelist {\n  node {\n    ring0_addr: \
+    pub(super) const TEXT: &str = "totem {\n  cluster_name: web\n}\nnodelist {\n  node {\n    ring0_addr: \
                         10.0.0.1\n    name: n1\n    nodeid: 1\n  }\n}\n";
 
+    const CIB: &str = "var/lib/pacemaker/cib/cib.xml";
     const OWN_CONF: &str = "etc/crm/cluster.conf";
     const OWN_KEY: &str = "etc/crm/authkey";
 
-    struct Machine(tempfile::TempDir);
+    pub(super) struct Machine(tempfile::TempDir);
 
     impl Machine {
-        fn new() -> Machine {
+        pub(super) fn new() -> Machine {
             let machine = Machine(tempfile::tempdir().unwrap());
             for directory in
                 ["etc/corosync", "etc/crm", "usr/sbin", "state/cib", "run", "var/lib/pacemaker/cib"]
@@ -280,12 +276,12 @@ mod tests {
             machine
         }
 
-        fn path(&self, name: &str) -> PathBuf {
+        pub(super) fn path(&self, name: &str) -> PathBuf {
             self.0.path().join(name)
         }
 
         /// Writes a file so many seconds after the first ones.
-        fn write(&self, name: &str, content: impl AsRef<[u8]>, second: u64) {
+        pub(super) fn write(&self, name: &str, content: impl AsRef<[u8]>, second: u64) {
             let path = self.path(name);
             let _ = fs::remove_file(&path);
             crm_text::atomic::put(&path, content.as_ref(), 0o400).unwrap();
@@ -293,7 +289,7 @@ mod tests {
             file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(second)).unwrap();
         }
 
-        fn places(&self) -> Places {
+        pub(super) fn places(&self) -> Places {
             let [root, config, authkey, state, run] =
                 ["", OWN_CONF, OWN_KEY, "state", "run"].map(|name| self.path(name));
             Places { root, config, authkey, state, run }
@@ -306,7 +302,7 @@ mod tests {
         }
 
         /// Writes Corosync's files with this key, and starts.
-        fn set_up(&self, key: u8, second: u64) -> String {
+        pub(super) fn set_up(&self, key: u8, second: u64) -> String {
             self.write(CONF, TEXT, second);
             self.write(KEY, [key; 256], second);
             let notice = self.adopt().unwrap().unwrap();

@@ -47,6 +47,7 @@ use crmd_core::controller::{Controller, Effect, Input, Now, Reply};
 use crmd_core::storage::Job;
 use tokio::sync::mpsc;
 
+use crate::adopt::CibCopy;
 use crate::clock;
 use crate::executor::Executor;
 use crate::executor::remote::Remotes;
@@ -101,6 +102,8 @@ pub struct Parts {
     pub planner: Planner,
     /// Persistent storage.
     pub disk: Disk,
+    /// The copy of the configuration for pcs. A daemon with files in places of its own keeps none.
+    pub cib_copy: Option<CibCopy>,
     /// The file that records which fence devices are proved, and which nodes have to be powered on.
     pub fence_state: FenceStateFile,
     /// Tests whether the disk can be written to.
@@ -322,6 +325,7 @@ impl Driver {
         let mut troubles = configuration.troubles(&node);
         troubles.extend(disk_probe.trouble(&node));
         troubles.extend(disk.trouble(&node));
+        troubles.extend(self.parts.cib_copy.as_ref().and_then(CibCopy::trouble));
         troubles.extend(self.late_plan.clone());
         troubles.extend(violations::trouble(&node));
 
@@ -563,6 +567,9 @@ impl Driver {
         self.parts.group.flush();
         if let Some(replica) = self.parts.disk.pending_replica() {
             self.parts.clients.update_socket_mode(replica.cib());
+            if let Some(copy) = &self.parts.cib_copy {
+                copy.follow(replica);
+            }
         }
         self.parts.disk.flush();
     }

@@ -483,6 +483,9 @@ async fn serve(
         planner: Planner::new(background.clone()),
         checks: driver::Checks::default(),
         disk,
+        cib_copy: places
+            .shared_with_corosync()
+            .map(|shared| adopt::CibCopy::start(shared, node, controller.replica())),
         fence_state: FenceStateFile::start(&places.state),
         disk_probe,
         running,

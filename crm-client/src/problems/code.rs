@@ -180,7 +180,7 @@ codes! {
     DiskLow "disk-low" Warning Node
         "The disk on which the node stores the configuration has little space or few inodes left.";
     FilesDiffer "files-differ" Warning Node
-        "The node's cluster.conf or key differs from the file in /etc/corosync.";
+        "The node's cluster.conf or key differs from the file in /etc/corosync, or Pacemaker's cib.xml was replaced.";
     ImportOutdated "import-outdated" Warning Node
         "A file that was imported on the node, such as keepalived.conf or haresources, has changed since. The change has no effect yet.";
     InternalError "internal-error" Warning Node

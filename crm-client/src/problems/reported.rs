@@ -97,6 +97,12 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             node,
             "make the same change on all nodes, then run 'crm corosync reload'".into(),
         ),
+        T::CibReplaced { node, path } => {
+            let help = format!(
+                "to use the file, run 'crm configure load xml replace {path}' on {node}. Then delete it, unless you are returning to Pacemaker"
+            );
+            (Code::FilesDiffer, node, help)
+        }
         T::InternalError { node, .. } => {
             let help = format!(
                 "on {node}, save the output of 'crm corosync log' for a bug report, then run 'crm cluster restart'"

@@ -137,6 +137,9 @@ troubles! {
     Copy { node: String } = "this machine is refused as a copy of {node}, and runs no resources: the cluster hears another {node}";
     /// A node has two paths for its configuration or its key, and the files differ.
     FilesDiffer { node: String, own: String, other: String } = "on {node}, the file {other} differs from {own}";
+    /// Another program has written the file in which a node keeps a copy of the configuration for pcs.
+    CibReplaced { node: String, path: String } =
+        "on {node}, {path} was replaced, as by 'pcs config restore' or an export, but the cluster has kept its configuration";
     /// A daemon has violated invariants at these source locations since it started.
     InternalError { node: String, locations: Vec<String> } =
         "an internal check of the daemon on {node} has failed at {locations}";

@@ -63,8 +63,8 @@ impl Disk {
     }
 
     /// The replica that the next [`Disk::flush`] stores, if there is anything to write.
-    pub(super) fn pending_replica(&self) -> Option<&Replica> {
-        self.replica.as_deref()
+    pub(super) fn pending_replica(&self) -> Option<&Arc<Replica>> {
+        self.replica.as_ref()
     }
 
     /// Submits the queued writes.

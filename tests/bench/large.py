@@ -17,6 +17,7 @@ from typing import Any
 from environment import executable
 
 GROUP = 4
+NAME = f'large-{os.getpid()}'
 
 
 def configuration(resources: int) -> str:
@@ -36,7 +37,7 @@ def configuration(resources: int) -> str:
 
 
 def lab(*arguments: str, capture: bool = False) -> str:
-    command = [str(executable()), 'lab', f'--name=large-{os.getpid()}', *arguments]
+    command = [str(executable()), 'lab', f'--name={NAME}', *arguments]
     result = subprocess.run(command, stdout=subprocess.PIPE if capture else None, text=True, check=False)
     if result.returncode != 0:
         sys.exit(f'error: crm lab {" ".join(arguments)} exited with {result.returncode}')

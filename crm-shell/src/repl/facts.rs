@@ -23,6 +23,8 @@ pub struct Facts {
     pub primitives: Vec<(String, String)>,
     /// The agents of this machine.
     pub agents: RefCell<Box<dyn Agents>>,
+    /// The version of the live configuration that the names are from.
+    version: Option<[u64; 2]>,
 }
 
 impl Facts {
@@ -35,6 +37,7 @@ impl Facts {
             templates: Vec::new(),
             primitives: Vec::new(),
             agents: RefCell::new(agents),
+            version: None,
         }
     }
 
@@ -62,14 +65,24 @@ impl Facts {
         self.primitives = of_kind(Kind::Primitive);
     }
 
-    /// Looks again, where that costs nothing the user would notice.
+    /// Takes the names that the session sees now. A large CIB is slow to fetch, so that happens only after a commit.
     pub fn refresh(&mut self, session: &mut Session) {
+        self.shadows = crm_client::access::shadow::names();
+
         if let Some(editor) = &session.editor {
             self.take(&editor.now);
-        } else if let Ok(cib) = session.access.cib() {
-            self.take(&Configuration::new(&cib));
+            self.version = None;
+            return;
         }
-        self.shadows = crm_client::access::shadow::names();
+
+        let version = live_version(session);
+        if version.is_some() && version == self.version {
+            return;
+        }
+        if let Ok(cib) = session.access.cib() {
+            self.take(&Configuration::new(&cib));
+            self.version = version;
+        }
     }
 
     /// Names of resources, tags included.
@@ -105,4 +118,14 @@ impl Facts {
             _ => return None,
         })
     }
+}
+
+/// The `admin_epoch` and `epoch` of the cluster's CIB; none for a file, or if the daemon does not answer.
+fn live_version(session: &mut Session) -> Option<[u64; 2]> {
+    if !session.access.is_live() {
+        return None;
+    }
+
+    let version = session.access.state(None).ok()?.version?;
+    Some([version.admin_epoch, version.epoch])
 }

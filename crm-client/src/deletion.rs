@@ -36,6 +36,8 @@ pub struct InUse {
     pub id: String,
     /// What a forced deletion does, as the predicate of a sentence.
     pub if_forced: String,
+    /// A stop has failed, so another request to stop it has no effect.
+    pub is_blocked: bool,
 }
 
 /// What becomes of a running primitive that a configuration no longer has.
@@ -110,7 +112,7 @@ impl<'a> Deletion<'a> {
         Running { managed, unmanaged }
     }
 
-    fn in_use(&self, object: &Object<'_>) -> InUse {
+    fn in_use(&self, object: &Object<'_>, cib: &Element) -> InUse {
         let is_removed = |id: &str| self.result.find_resource(id).is_none();
         let keeps_members = !crm_core::model::change::primitives(object.element).all(is_removed);
 
@@ -127,7 +129,12 @@ impl<'a> Deletion<'a> {
             }
             Fate::Kept(why) => format!("deletes it and leaves it running, because {why}"),
         };
-        InUse { id: object.id.into(), if_forced }
+
+        let cluster = resources::status(cib);
+        let instances = resources::instances(&cluster, object.id);
+        let is_blocked =
+            instances.into_iter().any(|leaf| cluster[leaf].blocked && cluster[leaf].failed);
+        InUse { id: object.id.into(), if_forced, is_blocked }
     }
 
     /// What an administrator would not expect of the primitives that are deleted while they run.
@@ -184,7 +191,7 @@ impl Client<'_> {
                 running = deletion.running(&cib);
                 in_use = match deletion.committed {
                     Some(_) => self.first_that_stays(deletion, &cib, &running)?,
-                    None => running.managed.first().map(|object| deletion.in_use(object)),
+                    None => running.managed.first().map(|object| deletion.in_use(object, &cib)),
                 };
             }
             if in_use.is_some() {
@@ -210,6 +217,6 @@ impl Client<'_> {
 
         let places = Places::of(&settled);
         let staying = running.managed.iter().find(|object| places.is_running(object.id));
-        Ok(staying.map(|object| deletion.in_use(object)))
+        Ok(staying.map(|object| deletion.in_use(object, cib)))
     }
 }

@@ -29,8 +29,13 @@ pub enum Error {
     #[error(transparent)]
     Prediction(#[from] crate::predict::Error),
     /// There is no resource or tag with this ID.
-    #[error("resource {0} does not exist")]
-    NoSuchResource(String),
+    #[error("resource {id} does not exist")]
+    NoSuchResource {
+        /// The ID in the request.
+        id: String,
+        /// A resource with a similar ID.
+        nearest: Option<String>,
+    },
     /// There is no such node.
     #[error("there is no node '{name}'")]
     NoSuchNode {
@@ -120,7 +125,7 @@ impl Error {
     /// The resource in the request that the error is about.
     pub fn resource(&self) -> Option<&str> {
         match self {
-            Error::NoSuchResource(id) => Some(id),
+            Error::NoSuchResource { id, .. } => Some(id),
             Error::Invalid(reason) => reason.resource.as_deref(),
             _ => None,
         }
@@ -140,7 +145,7 @@ impl Error {
                  show', and repeat this command if the change is missing"
                     .into(),
             ),
-            Error::NoSuchNode { nearest, .. } => {
+            Error::NoSuchResource { nearest, .. } | Error::NoSuchNode { nearest, .. } => {
                 nearest.as_ref().map(|name| format!("did you mean '{name}'?"))
             }
             Error::NotFenced { node, .. } => {

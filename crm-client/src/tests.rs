@@ -86,7 +86,7 @@ fn errors_have_types_and_change_nothing() {
         client.apply(&action, terms).inspect_err(is_portable).unwrap_err()
     };
     let stop = Action::Stop(vec!["db".into(), "web".into()]);
-    assert!(matches!(fail(stop, "7"), Error::NoSuchResource(id) if id == "web"));
+    assert!(matches!(fail(stop, "7"), Error::NoSuchResource { id, .. } if id == "web"));
     assert!(
         matches!(fail(ban("nod1"), "7"), Error::NoSuchNode { nearest: Some(n), .. } if n == "node1")
     );

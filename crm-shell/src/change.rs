@@ -1,7 +1,8 @@
 //! Changes that are in force at once, without `commit`.
 
-use crm_client::Error;
 use crm_client::failure::{Failure, Outcome};
+use crm_client::resources::names::no_such_resource;
+use crm_language::configuration::Configuration;
 
 use crate::command::Call;
 use crate::editor;
@@ -36,6 +37,6 @@ pub fn check_value(session: &mut Session, id: &str, tag: &str, name: &str, value
 }
 
 /// The refusal of a resource that does not exist, the argument at `at`.
-pub fn not_found(id: &str, call: &Call<'_>, at: usize) -> Failure {
-    Error::NoSuchResource(id.into()).to_message().at(call.place(at)).into()
+pub fn not_found(configuration: &Configuration, id: &str, call: &Call<'_>, at: usize) -> Failure {
+    no_such_resource(configuration, id).to_message().at(call.place(at)).into()
 }

@@ -10,7 +10,7 @@ use crate::client::Client;
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
 use crate::predict::as_it_is;
-use crate::resources::names::{members, owner};
+use crate::resources::names::{members, no_such_resource, owner};
 
 impl Client<'_> {
     pub(super) fn set_maintenance(
@@ -22,7 +22,7 @@ impl Client<'_> {
         let value = on.to_string();
         let is_live = self.access.is_live();
         self.change(terms, |this, _, now| match resource {
-            Some(id) if now.find_resource(id).is_none() => Err(Error::NoSuchResource(id.into())),
+            Some(id) if now.find_resource(id).is_none() => Err(no_such_resource(now, id)),
             // Without a hold of its own, a group stands for its members, which inherit one when it is defined again.
             Some(id) if !on && is_live && owner(now, id) == id && !has_own_hold(now, id) => {
                 this.put_meta(now, &[id.into()], "maintenance", &value)

@@ -31,7 +31,15 @@ pub fn named(configuration: &Configuration, id: &str) -> Vec<String> {
 /// [`Error::NoSuchResource`].
 pub fn targets(configuration: &Configuration, id: &str) -> Result<Vec<String>> {
     let ids = Some(named(configuration, id)).filter(|ids| !ids.is_empty());
-    ids.ok_or_else(|| Error::NoSuchResource(id.into()))
+    ids.ok_or_else(|| no_such_resource(configuration, id))
+}
+
+/// The error for an ID that is no resource, with the one that may have been meant.
+pub fn no_such_resource(configuration: &Configuration, id: &str) -> Error {
+    let objects = configuration.objects();
+    let resources = objects.iter().filter(|object| object.kind.is_resource() && object.id != id);
+    let nearest = nearest(id, resources.map(|object| object.id)).map(str::to_string);
+    Error::NoSuchResource { id: id.into(), nearest }
 }
 
 /// Checks that `id` is one resource, as the command `verb` requires.

@@ -230,7 +230,7 @@ impl From<crm_client::Error> for Error {
                     Fault::Invalid => Code::InvalidEdit,
                 });
             }
-            E::NoSuchResource(_) | E::NoSuchNode { .. } => (refused, Code::NotFound),
+            E::NoSuchResource { .. } | E::NoSuchNode { .. } => (refused, Code::NotFound),
             E::Failed(_) => (refused, Code::NotReached),
             E::Unfinished(_) => (StatusCode::GATEWAY_TIMEOUT, Code::TimedOut),
             E::Prediction(_)

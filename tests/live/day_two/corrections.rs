@@ -52,14 +52,14 @@ pub fn untried(stage: &Stage) -> Result<(), Failed> {
     )?;
     actions(stage, HOSTS)?;
 
-    let ledger = "test -e /var/lib/crm/history/ledger";
-    stage.until("the runs are recorded", || on_both(stage, ledger).is_ok())?;
-
     on_both(stage, "touch /srv/fail-start-new /srv/fail-stop-new")?;
     stage.sh("w1", "! crm -w configure primitive new ocf:test:Recorded")?;
     prints(stage, "w1", "crm status", "blocked")?;
     let done = actions(stage, HOSTS)?;
     assert!(done.len() == 2 && done.iter().all(|action| action.contains(" new ")), "{done:?}");
+
+    prints(stage, "w1", "! crm configure delete new", "its stop has failed")?;
+    prints(stage, "w1", "! crm resource stop odl", "did you mean 'old'?")?;
 
     // The error advises this.
     stage.sh("w1", "crm -w configure undo")?;
@@ -131,4 +131,13 @@ pub fn contention(stage: &Stage) -> Result<(), Failed> {
     let said = at_once("crm cluster health --fail-on critical")?;
     assert!(!said.contains("FAILED") && !said.contains("node-not-checked"), "{said}");
     Ok(())
+}
+
+pub fn missing_secret(stage: &Stage) -> Result<(), Failed> {
+    pair(stage, "")?;
+    stage.sh("w1", "! crm -w configure primitive web ocf:test:Recorded params colour=lrm://")?;
+
+    prints(stage, "w1", "crm resource secret web set colour red", "cleared the failures of web")?;
+    stage.sh("w1", "crm cluster wait")?;
+    prints(stage, "w1", "crm resource locate web", "running on")
 }

@@ -34,6 +34,7 @@ const SCENES: &[Scene] = &[
     scene("a_standby_without_a_wait_stays_and_every_view_names_its_end", relocations::not_awaited),
     scene("a_restart_repeats_the_readiness_checks", corrections::fresh_checks),
     scene("a_restart_clears_failed_starts", corrections::restart),
+    scene("a_missing_secret_only_needs_to_be_set", corrections::missing_secret),
     scene("a_new_resource_that_cannot_be_stopped_blocks", corrections::untried),
     scene("slips_are_refused_with_their_meaning", corrections::slips),
     scene("fifty_clients_at_once_all_succeed", corrections::contention),

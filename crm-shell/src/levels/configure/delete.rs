@@ -63,10 +63,16 @@ pub(super) fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
     let further = Vec::from_iter(primitives.map(|object| object.id.to_string()).filter(is_further));
     ids.extend(further);
 
-    if let Some(InUse { id, if_forced }) = obstacle(session, &ids, &result, force)? {
+    if let Some(InUse { id, if_forced, is_blocked }) = obstacle(session, &ids, &result, force)? {
         let at = words.iter().position(|word| *word == id).unwrap_or(0);
         let message = Message::error(format!("resource {id} is running, it cannot be deleted"));
-        let help = format!("run 'resource stop {id}' first; 'delete --force' {if_forced}");
+        let help = if is_blocked {
+            format!(
+                "its stop has failed, so it may still run. Stop it by hand; 'delete --force {id}' and 'resource cleanup' then remove it"
+            )
+        } else {
+            format!("run 'resource stop {id}' first; 'delete --force' {if_forced}")
+        };
         return Err(message.at(call.place(at)).help(help).into());
     }
 
@@ -98,7 +104,7 @@ pub(super) fn erase(session: &mut Session, call: &Call<'_>) -> Outcome {
     let gone = result.erase();
     let is_in_maintenance = editor.now.properties().is_in_maintenance();
 
-    if let Some(InUse { id, if_forced }) = obstacle(session, &ids, &result, force)? {
+    if let Some(InUse { id, if_forced, .. }) = obstacle(session, &ids, &result, force)? {
         let message = Message::error(format!("resource {id} is running; nothing was erased"));
         let resume = if is_in_maintenance { " maintenance-mode=false" } else { "" };
         let help = format!(

@@ -30,7 +30,7 @@ fn forget(session: &mut Session, call: &Call<'_>, action: fn(Scope) -> Action) -
         } else if at == 0 && resources::is_orphan(&editor.base, &word) {
             scope.resource = Some(word);
         } else if at == 0 {
-            return Err(not_found(&word, call, at));
+            return Err(not_found(configuration, &word, call, at));
         } else {
             return Err(Message::error(format!("node {word} not found")).at(call.place(at)).into());
         }

@@ -76,7 +76,7 @@ fn targets(
     call: &Call<'_>,
     at: usize,
 ) -> Result<Vec<String>, Failure> {
-    names::targets(configuration, id).map_err(|_| not_found(id, call, at))
+    names::targets(configuration, id).map_err(|_| not_found(configuration, id, call, at))
 }
 
 /// Checks that the first argument is one resource.
@@ -209,7 +209,7 @@ fn rows(session: &mut Session, call: &Call<'_>) -> Outcome {
     session.editor = None;
     let mut rows = crate::status::look_at(session)?.resources;
     if let Some(at) = names.iter().position(|n| !rows.iter().any(|r| r.name == *n)) {
-        return Err(not_found(&names[at], call, at));
+        return Err(not_found(&open(session)?.now, &names[at], call, at));
     }
     rows.retain(|r| names.is_empty() || names.contains(&r.name));
     session.printer.print_json(&rows)

@@ -211,7 +211,7 @@ fn configured(
 ) -> Result<Option<String>, Failure> {
     let editor = open(session)?;
     if editor.now.find_resource(id).is_none() {
-        return Err(not_found(id, call, 0));
+        return Err(not_found(&editor.now, id, call, 0));
     }
     Ok(editor.now.value(id, SET, name).map(str::to_string))
 }

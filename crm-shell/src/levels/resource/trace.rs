@@ -73,7 +73,7 @@ fn operations_of(element: &Element) -> Vec<(String, String, u64)> {
 fn primitive<'a>(now: &'a Configuration, call: &Call<'_>) -> Result<Object<'a>, Failure> {
     let id = &call.arguments[0].text;
     match now.find_resource(id) {
-        None => Err(not_found(id, call, 0)),
+        None => Err(not_found(now, id, call, 0)),
         Some(object) if object.kind == Kind::Primitive => Ok(object),
         Some(_) => {
             let text = format!("{id} is not a primitive resource; only agents write traces");

@@ -254,7 +254,7 @@ fn require_unused(write: &mut Write<'_>, id: &str) -> Result<()> {
 
     match connection.with(|client| client.check_deletion(&deletion))? {
         None => Ok(()),
-        Some(InUse { id, if_forced }) => {
+        Some(InUse { id, if_forced, .. }) => {
             let text = format!("{id} is running; stop it first, or use 'force', which {if_forced}");
             Err(Error::invalid(text).code(Code::InUse))
         }

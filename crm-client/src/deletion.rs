@@ -1,5 +1,6 @@
 //! The rule about deleting a resource that runs.
 
+use crm_assess::Situation;
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{RscIx, Task};
 use crm_language::Kind;
@@ -130,7 +131,7 @@ impl<'a> Deletion<'a> {
             Fate::Kept(why) => format!("deletes it and leaves it running, because {why}"),
         };
 
-        let cluster = resources::status(cib);
+        let cluster = resources::status(&Situation::corrected(cib));
         let instances = resources::instances(&cluster, object.id);
         let is_blocked =
             instances.into_iter().any(|leaf| cluster[leaf].blocked && cluster[leaf].failed);

@@ -60,15 +60,16 @@ pub fn untried(stage: &Stage) -> Result<(), Failed> {
 
     prints(stage, "w1", "! crm configure delete new", "its stop has failed")?;
     prints(stage, "w1", "! crm resource stop odl", "did you mean 'old'?")?;
+    prints(stage, "w1", "! crm why odl", "did you mean 'old'?")?;
 
     // The error advises this.
-    stage.sh("w1", "crm -w configure undo")?;
+    stage.sh("w1", "crm configure undo")?;
     let is_forgotten = "! crm cibadmin -Q -o status | grep -E 'untried|\"new\"'";
     stage.until("it is forgotten", || stage.sh("w1", is_forgotten).is_ok())?;
     assert_eq!(actions(stage, HOSTS)?, [""; 0]);
 
     stage.sh("w1", "! crm -w configure primitive new ocf:test:Recorded")?;
-    stage.sh("w1", "! grep 'must be fenced' /var/log/crm.log")?;
+    on_both(stage, "! grep 'must be fenced' /var/log/crm.log")?;
 
     on_both(stage, "rm /srv/fail-*")?;
     stage.sh("w1", "crm -w resource cleanup new")?;

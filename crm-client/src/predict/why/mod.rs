@@ -125,8 +125,14 @@ impl Predictor<'_> {
             (None, Some(node)) => Subject::Node(node),
             (None, None) => {
                 let kind = if of_node { "node" } else { "resource or node" };
+                let resources = plan.resources.iter().map(|resource| &*resource.xml_id);
+                let resources = resources.filter(|id| !of_node && self.filter.shows(id));
+                let names = plan.nodes.iter().map(|node| &*node.name).chain(resources);
+
+                let near = crm_language::vocabulary::nearest(name, names);
+                let hint = String::from_iter(near.map(|near| format!("; did you mean '{near}'?")));
                 return Err(Error::NotFound(format!(
-                    "why: {name} not found: there is no such {kind}"
+                    "why: {name} not found: there is no such {kind}{hint}"
                 )));
             }
         };

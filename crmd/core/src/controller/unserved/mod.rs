@@ -218,7 +218,7 @@ impl Acting {
         self.reviewed = Some((cx.replica().version(), now));
 
         let outlook = Outlook::new(scheduler_input(cx), cx.moment(), faults);
-        if self.remove_obsolete_marks(&outlook, faults, now, out) {
+        if self.remove_obsolete_marks(cx, &outlook, faults, out) {
             // The remedies depend on the marks, and are chosen when the removal has been delivered.
             complaints.retain(|complaint| *complaint.fault == CRASHES);
         }
@@ -245,11 +245,12 @@ impl Acting {
     /// Removes them with the failures that have led to them. Returns whether there were any.
     fn remove_obsolete_marks(
         &mut self,
+        cx: &Context,
         outlook: &Outlook<'_>,
         faults: &Faults,
-        now: Duration,
         out: &mut Outbox,
     ) -> bool {
+        let now = cx.now.mono;
         let cluster = outlook.cluster();
         let mut calm_at: BTreeMap<Stack, Duration> = BTreeMap::new();
         for stack in outlook.marks.iter().filter_map(|mark| outlook.stacks.of(&mark.resource)) {
@@ -261,15 +262,22 @@ impl Acting {
             self.review_by(*next);
         }
 
-        let removed =
+        let obsolete =
             outlook.obsolete_marks(|stack| calm_at.get(&stack).is_some_and(|at| *at <= now));
-        for mark in &removed {
+        let mut removed = Vec::new();
+        for mark in obsolete {
             let is_deleted = outlook.stacks.of(&mark.resource).is_none();
             match mark.kind {
-                Kind::Moved | Kind::Restarted => forget_failures(outlook, mark, out),
-                Kind::Untried if is_deleted => untried::forget(mark, out),
+                Kind::Moved | Kind::Restarted => forget_failures(outlook, &mark, out),
+                // The node reports the erasure later. Until then, only the mark keeps it from being fenced.
+                Kind::Untried if is_deleted && untried::has_history(cx, &mark) => {
+                    untried::forget(&mark, out);
+                    self.review_by(now + REMEDY_SPACING);
+                    continue;
+                }
                 Kind::Untried | Kind::Avoid => {}
             }
+            removed.push(mark);
         }
 
         let edit = Edit { removed, added: Vec::new() };

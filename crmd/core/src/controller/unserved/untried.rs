@@ -5,7 +5,7 @@
 //! is sent before that stop is ordered.
 
 use crm_core::model::marks::{Kind, Mark};
-use crm_core::model::status::history::base;
+use crm_core::model::status::{self, NodeState, history::base};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Forget, Result as OpResult};
@@ -48,6 +48,14 @@ pub fn on_result(
     };
     send_edit(&Edit { removed: Vec::new(), added: vec![mark] }, out);
     true
+}
+
+/// Whether the node of a mark still has operations of its resource on record.
+pub fn has_history(cx: &Context, mark: &Mark) -> bool {
+    let node = status::node_named(cx.document(), &mark.node);
+    node.into_iter()
+        .flat_map(NodeState::resources)
+        .any(|history| base(history.id()) == mark.resource)
 }
 
 /// Erases the history of a marked resource that has been deleted. Its failed stop would otherwise count again.

@@ -14,7 +14,10 @@ use std::collections::BTreeMap;
 
 use crm_api::event::Code;
 use crm_api::proto::Event;
+use crm_core::checks::{self, Answer, Check};
+use crm_core::cib::Element;
 use crm_core::model::status::history::base;
+use crm_core::scalar::condition::ANSWER_AWAITED;
 use crm_core::scheduler::digest::{digest, recorded};
 use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx};
 use serde::{Deserialize, Serialize};
@@ -55,7 +58,7 @@ enum Step {
 
 impl Runs {
     /// The kinds of the events that [`update`](Runs::update) reads.
-    pub const EVENT_KINDS: [&str; 2] = ["operation", "membership"];
+    pub const EVENT_KINDS: [&str; 3] = ["operation", "membership", "condition"];
 
     pub(crate) fn get(&self, primitive: &str, node: &str) -> Option<&Run> {
         self.0.get(primitive)?.get(node)
@@ -67,8 +70,15 @@ impl Runs {
     }
 
     /// Adds the runs that `events` show, however short they were, and those that are in progress. An event may be
-    /// passed repeatedly. `cluster` must have been read after the events.
-    pub fn update(&mut self, cluster: &Cluster, events: &[Event], is_idle: bool, now_ms: u64) {
+    /// passed repeatedly. `cib`, of which `cluster` is the state, must have been read after the events.
+    pub fn update(
+        &mut self,
+        cib: &Element,
+        cluster: &Cluster,
+        events: &[Event],
+        is_idle: bool,
+        now_ms: u64,
+    ) {
         let tops = cluster.top.iter().filter(|&&top| !cluster[top].orphan);
         let leaves: Vec<RscIx> =
             tops.flat_map(|&top| crm_assess::primitives(cluster, top).concat()).collect();
@@ -87,8 +97,10 @@ impl Runs {
 
         // While the cluster is busy, a resource may still run with its old definition, and be about to be restarted.
         if is_idle {
+            let checks = checks::all(cib, cluster);
             for &leaf in leaves.iter().filter(|&&leaf| cluster[leaf].managed) {
-                recorder.add_current(leaf, now_ms);
+                let check = checks.iter().find(|check| check.subject == *cluster[leaf].xml_id);
+                recorder.add_current(leaf, check, now_ms);
             }
         }
     }
@@ -121,7 +133,7 @@ struct Recorder<'a> {
 }
 
 impl Recorder<'_> {
-    /// Records the loss of a node, or the result of an operation. Other events are ignored.
+    /// Records the loss of a node, the result of an operation, or a start without an answer. Other events are ignored.
     fn add_event(&mut self, event: &Event, by_id: &BTreeMap<&str, RscIx>) {
         let Some(node) = self.cluster.node_named(&event.node) else { return };
 
@@ -140,6 +152,12 @@ impl Recorder<'_> {
             && let Some(step) = step_of(event, is_promotable(self.cluster, leaf))
         {
             self.add_step(leaf, node, &step, event.time_ms);
+        } else if event.code() == Some(Code::Condition)
+            && event.action == ANSWER_AWAITED
+            && let Some(&leaf) = by_id.get(base(&event.resource))
+        {
+            // If it answers after all, it is recorded as running.
+            self.add_step(leaf, node, &Step::Failed, event.time_ms);
         }
     }
 
@@ -175,10 +193,16 @@ impl Recorder<'_> {
         self.store(leaf, node, run);
     }
 
-    /// Records where an instance is running, unless the record already shows a run with the current definition.
-    fn add_current(&mut self, leaf: RscIx, now_ms: u64) {
+    /// Records where an instance is running and does not fail its check, unless the record already shows a run with the
+    /// current definition.
+    fn add_current(&mut self, leaf: RscIx, check: Option<&Check>, now_ms: u64) {
         let cluster = self.cluster;
         for &node in cluster[leaf].active_on.iter().filter(|&&node| runs_on(cluster, leaf, node)) {
+            let answer = check.and_then(|check| check.answer_on(cluster, node));
+            if matches!(answer, Some(Answer::Awaited | Answer::Missing)) {
+                continue;
+            }
+
             let known = self.known(leaf, node);
             let definition = definition(cluster, leaf, node);
 

@@ -82,6 +82,7 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
     let mut ledger = previous.clone();
     merge_replaced_ledgers(&mut ledger, order);
     ledger.bulletin.runs.update(
+        &assessment.cib,
         &assessment.cluster,
         &operations,
         daemon_state.idle,

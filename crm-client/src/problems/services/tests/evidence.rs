@@ -14,9 +14,9 @@ impl Pair {
 
     /// As a run of the coordinator's observer.
     fn watch(&mut self, events: &[Event]) -> Runs {
-        let cluster = self.assess().cluster;
+        let assessment = self.assess();
         let runs = &mut self.daemon.observed.bulletin.runs;
-        runs.update(&cluster, events, true, 1_000_000);
+        runs.update(&assessment.cib, &assessment.cluster, events, true, 1_000_000);
         runs.clone()
     }
 
@@ -90,6 +90,22 @@ fn a_failover_is_untested_until_the_service_has_run_on_the_other_node() {
     assert_eq!(pair.evidence("web").runs[1].last_ran, Some(103));
     assert_eq!(pair.evidence("web").failover_tested_at, Some(103));
     assert_eq!(pair.evidence("disks").failover_tested_at, Some(105));
+}
+
+#[test]
+fn a_start_that_has_not_passed_its_check_is_no_test() {
+    let mut events = switchover();
+    let unanswered = Event {
+        time_ms: 102_500,
+        resource: "db".into(),
+        action: crm_core::scalar::condition::ANSWER_AWAITED.into(),
+        ..Event::new(What::Condition, "n2", String::new())
+    };
+    events.insert(3, unanswered);
+
+    let mut pair = Pair::new();
+    pair.watch(&events);
+    assert_eq!(pair.evidence("web").failover_tested, Some(false));
 }
 
 #[test]

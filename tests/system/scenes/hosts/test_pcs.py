@@ -25,7 +25,7 @@ class Membership(LabTest):
         first.run("pcs resource create saved ocf:heartbeat:Dummy; pcs config backup /root/web")
         first.run("pcs resource delete saved; pcs cluster stop --all")
         first.run("pcs config restore /root/web.tar.bz2; pcs cluster start --all --wait=120")
-        first.wait_for(f"{{ crm cluster health || true; }} | grep 'load xml replace {CIB}'")
+        first.wait_for(f"crm status | grep 'load xml replace {CIB}'")
 
         first.run(f"crm -w configure load xml replace {CIB}")
         self.assertIn("running on", first.run("crm resource locate saved"))

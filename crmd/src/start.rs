@@ -380,6 +380,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
             .with_running(running.all())
             .with_saved(|name| running.saved(name))
             .with_unprotected(unprotected)
+            .with_new_ledger(journal.archive().ledger().is_none())
             .with_start_state(start_state)
             .with_lease(lease);
         let kept = Kept { running, journal, beginning, supervisor: link, device, api };

@@ -64,6 +64,11 @@ pub fn all(cib: &Element) -> Vec<Mark> {
     status::node_states(cib).flat_map(of_node).collect()
 }
 
+/// Whether a primitive has the mark [`Kind::Untried`] on a node.
+pub fn is_untried(state: NodeState<'_>, primitive: &str) -> bool {
+    state.attributes().any(|(name, _)| Kind::of_attribute(name) == Some((Kind::Untried, primitive)))
+}
+
 fn of_node(state: NodeState<'_>) -> impl Iterator<Item = Mark> {
     state.attributes().filter_map(move |(name, fault)| {
         let (kind, resource) = Kind::of_attribute(name)?;

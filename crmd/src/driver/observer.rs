@@ -36,9 +36,6 @@ const CHECKS_OVERDUE: Duration = Duration::from_secs(30);
 const JOIN_TIME: Duration = Duration::from_secs(60);
 /// Queries that may wait for one duty.
 const MAX_WAITING: usize = 64;
-/// The ledger of a new cluster, in which no resource has run yet. That must be known before the watch first runs. Any
-/// other ledger has a higher serial number.
-const FIRST_LEDGER: (u64, &[u8]) = (0, br#"{"bulletin":{"runs":{}}}"#);
 
 struct Task {
     schedule: Schedule,
@@ -119,7 +116,7 @@ impl Observer {
             is_deputy: false,
             report: NodeReport::default(),
             published: NodeReport::default(),
-            stored_ledger: stored_ledger.or(Some((FIRST_LEDGER.0, FIRST_LEDGER.1.into()))),
+            stored_ledger,
             reports: BTreeMap::new(),
             lrm,
             background,

@@ -26,6 +26,7 @@ use crate::cib::{Element, parse};
 use crate::model::change::identity::Identity;
 use crate::model::change::removal::{Awaited, Removal, Successor};
 use crate::model::change::tree::{self, primitives};
+use crate::model::marks;
 use crate::model::properties::Properties;
 use crate::scalar::is_true;
 
@@ -199,9 +200,12 @@ impl<'a> Recorded<'a> {
         let replaced = replaced.filter(|(state, name)| state.resource(name).is_some_and(may_run));
 
         let all = known.map(|(state, history)| (state, history.id())).chain(unprobed);
-        all.chain(replaced).filter(|(state, _)| {
+        let present = all.chain(replaced).filter(|(state, _)| {
             state.number().is_none() || state.standing() != Some(Standing::Left)
-        })
+        });
+
+        // What has never run is given up. Its stop would fail again, and get the node fenced.
+        present.filter(|(state, name)| !marks::is_untried(*state, base(name)))
     }
 
     /// Whether everything has stopped.
@@ -395,4 +399,27 @@ fn rename_history(history: &mut Element, old: &str, new: &str) {
     };
     rename(history);
     history.children_mut().for_each(rename);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cib::parse;
+
+    #[test]
+    fn a_removal_does_not_wait_for_what_has_never_run() {
+        let is_complete = |attribute: &str| {
+            let cib = parse(&format!(
+                "<cib><configuration/><status><node_state id='1' uname='n1'><transient_attributes id='1'>\
+                 <instance_attributes id='t'><nvpair id='m' name='{attribute}' value='start'/></instance_attributes>\
+                 </transient_attributes></node_state><changes><removal><removed resource='bad'/>\
+                 <active resource='bad' node='1'/></removal></changes></status></cib>"
+            ))
+            .unwrap();
+            removals(&cib).next().unwrap().is_complete()
+        };
+
+        assert!(is_complete("#untried-bad"));
+        assert!(!is_complete("#untried-other"));
+    }
 }

@@ -237,6 +237,15 @@ impl Controller {
         self
     }
 
+    /// Sets whether this node has no ledger on its disk. It then knows of no run of any resource, until a member sends one.
+    #[must_use]
+    pub fn with_new_ledger(mut self, is_new: bool) -> Controller {
+        if is_new {
+            self.observations.begin_ledger();
+        }
+        self
+    }
+
     /// Sets the state in which this node joins.
     #[must_use]
     pub fn with_start_state(mut self, state: Option<StartState>) -> Controller {

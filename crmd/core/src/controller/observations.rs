@@ -29,6 +29,11 @@ pub struct Observations {
 }
 
 impl Observations {
+    /// Begins with a ledger in which no resource has run. Any ledger of the watch has a higher serial number.
+    pub(super) fn begin_ledger(&mut self) {
+        self.ledger = (0, Bytes::from_static(br#"{"bulletin":{"runs":{}}}"#));
+    }
+
     /// The report of each member.
     pub fn reports(&self) -> &BTreeMap<NodeId, Bytes> {
         &self.reports
@@ -113,6 +118,8 @@ mod tests {
     fn only_a_ledger_shows_that_a_resource_has_never_run() {
         let mut all = Observations::default();
         assert!(!all.has_never_run("new"));
+        all.begin_ledger();
+        assert!(all.has_never_run("new"));
 
         let ledger =
             r#"{"bulletin":{"runs":{"old":{"n1":{"ran_ms":5}},"failed":{"n1":{"failed_ms":5}}}}}"#;

@@ -266,11 +266,10 @@ impl Acting {
             outlook.obsolete_marks(|stack| calm_at.get(&stack).is_some_and(|at| *at <= now));
         let mut removed = Vec::new();
         for mark in obsolete {
-            let is_deleted = outlook.stacks.of(&mark.resource).is_none();
             match mark.kind {
                 Kind::Moved | Kind::Restarted => forget_failures(outlook, &mark, out),
                 // The node reports the erasure later. Until then, only the mark keeps it from being fenced.
-                Kind::Untried if is_deleted && untried::has_history(cx, &mark) => {
+                Kind::Untried if untried::is_left_over(cx, &mark) => {
                     untried::forget(&mark, out);
                     self.review_by(now + REMEDY_SPACING);
                     continue;

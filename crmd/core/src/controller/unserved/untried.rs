@@ -50,8 +50,13 @@ pub fn on_result(
     true
 }
 
-/// Whether the node of a mark still has operations of its resource on record.
-pub fn has_history(cx: &Context, mark: &Mark) -> bool {
+/// Whether the resource of a mark has been deleted, and its node still has its operations on record.
+pub fn is_left_over(cx: &Context, mark: &Mark) -> bool {
+    let resources = cx.document().at(&["configuration", "resources"]);
+    if resources.is_some_and(|all| all.find_id(&mark.resource).is_some()) {
+        return false;
+    }
+
     let node = status::node_named(cx.document(), &mark.node);
     node.into_iter()
         .flat_map(NodeState::resources)

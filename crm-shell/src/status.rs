@@ -13,8 +13,8 @@ use crm_tools::compat::{mon, simulate};
 use crate::overview::{self, Look};
 use crate::session::Session;
 
-/// `crm status`: without options the overview; with crmsh's words for options, what `crm_mon`
-/// shows.
+/// `crm status`. A terminal gets one screen, or with `full` the complete overview, which a pipe always gets. With crmsh's
+/// other words for options, it prints what `crm_mon` shows.
 ///
 /// # Errors
 /// An option is not known, or the CIB cannot be read.
@@ -30,17 +30,23 @@ pub fn print(session: &mut Session, words: &[String]) -> Outcome {
     }
 
     let words: Vec<String> = words.iter().filter(|word| !word.is_empty()).cloned().collect();
-    if words.is_empty() && !session.wants_crmsh_format() {
+    if words.is_empty() && session.printer.json {
         let overview = look_at(session)?;
-        if session.printer.json {
-            return session.printer.print_json(&overview);
-        }
+        return session.printer.print_json(&overview);
+    }
+
+    let size = terminal_size();
+    let is_overview = words.is_empty() || (words == ["full"] && size.is_some());
+    if is_overview && !session.wants_crmsh_format() {
+        let overview = look_at(session)?.with_devices_last();
         let fancy = session.printer.fancy;
-        // Without a terminal, asking for its size starts other programs.
-        let size = if fancy { ratatui::crossterm::terminal::size().ok() } else { None };
-        // Less than this is no terminal that anybody reads on.
-        let look = Look { fancy, width: size.map(|(columns, _)| columns).filter(|w| *w >= 40) };
-        session.printer.print(&overview::text(&overview, look));
+        let text = match size.filter(|_| words.is_empty()) {
+            Some(size) => overview::screen(&overview, size.map(usize::from), fancy),
+            None => {
+                overview::text(&overview, Look { fancy, width: size.map(|[columns, _]| columns) })
+            }
+        };
+        session.printer.print(&text);
         return Ok(());
     }
     if words == ["simple"] && session.shadow.is_none() {
@@ -52,6 +58,17 @@ pub fn print(session: &mut Session, words: &[String]) -> Outcome {
         return as_crmsh(session, &words);
     }
     with_problems(session, &words)
+}
+
+/// The columns and rows of the terminal that the output goes to. None also for one that is too small to read on.
+fn terminal_size() -> Option<[u16; 2]> {
+    // Without a terminal, asking for its size starts other programs.
+    if !std::io::stdout().is_terminal() {
+        return None;
+    }
+
+    let (columns, rows) = ratatui::crossterm::terminal::size().ok()?;
+    (columns >= 40 && rows >= 10).then_some([columns, rows])
 }
 
 /// The option of `crm_mon` for a word of crmsh.

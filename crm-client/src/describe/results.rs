@@ -163,11 +163,26 @@ fn names(op: &HistoryOp) -> (&str, &str) {
 /// A failed operation in a few words, without the agent's own.
 pub fn failure_summary(cluster: &Cluster, op: &HistoryOp, node: &str) -> String {
     let (resource, task) = names(op);
-    let result = match op.status {
+    format!("{task} of {resource} failed on {node} ({})", outcome(cluster, op))
+}
+
+/// A failed operation without its node and its time, so that equal failures read the same.
+pub fn failure_statement(cluster: &Cluster, op: &HistoryOp) -> String {
+    let (resource, task) = names(op);
+    let failure = format!("{task} of {resource} failed ({})", outcome(cluster, op));
+
+    match op.rare().exit_reason.as_deref() {
+        None | Some("") => failure,
+        Some(reason) => format!("{failure}: {reason}"),
+    }
+}
+
+fn outcome(cluster: &Cluster, op: &HistoryOp) -> String {
+    let words = match op.status {
         0 => exit_text(cluster.release, op.rc),
         status => status_words(cluster.release, status),
     };
-    format!("{task} of {resource} failed on {node} ({})", result.to_lowercase())
+    words.to_lowercase()
 }
 
 /// A failed operation as a sentence.

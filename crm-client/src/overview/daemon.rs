@@ -2,6 +2,7 @@
 
 use crm_api::proto::{Event, EventQuery};
 use crm_core::cib::{Element, upgrade};
+use crm_core::model::status;
 
 use super::{Happening, Overview, RECENT, Seen, overview};
 use crate::access::Access;
@@ -17,9 +18,19 @@ pub fn take(access: &mut dyn Access, cib: &Element) -> Result<Overview> {
     if access.is_live() {
         require_status(cib)?;
     }
-    let cib = upgrade(cib).map_err(|error| Error::invalid(error.to_string()))?;
     let seen = if access.is_live() { ask(access) } else { Seen::default() };
+
+    // The daemon answers only when there is a coordinator again. The CIB from before would still show the lost one online.
+    let coordinator = seen.state().map(|state| &state.dc).filter(|name| !name.is_empty());
+    let is_outdated = coordinator.is_some_and(|name| Some(name.as_str()) != coordinator_in(cib));
+    let cib = if is_outdated { &access.cib()? } else { cib };
+
+    let cib = upgrade(cib).map_err(|error| Error::invalid(error.to_string()))?;
     Ok(overview(&cib, &Seen { sight: access.sight()?, ..seen }, now()))
+}
+
+fn coordinator_in(cib: &Element) -> Option<&str> {
+    status::node_state(cib, status::coordinator(cib)?)?.name()
 }
 
 /// What the daemon adds to the CIB. Events are optional; a missing state is reported as a problem.
@@ -35,8 +46,7 @@ fn ask(access: &mut dyn Access) -> Seen {
         };
         access.events(&query).unwrap_or_default()
     };
-    let kinds =
-        ["membership", "quorum", "dc", "transition", "operation", "fencing", "commit", "service"];
+    let kinds = ["membership", "quorum", "dc", "operation", "fencing", "commit", "service"];
     Seen {
         events: worth_seeing(events(&kinds, 200)).into_iter().map(happening).collect(),
         joined: events(&["membership"], 100),

@@ -107,6 +107,9 @@ pub struct ResourceRow {
     /// It is a clone or bundle that can have promoted instances.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub promotable: bool,
+    /// It is a fence device, or consists of such. In JSON, `kind` says so.
+    #[serde(skip)]
+    pub is_fence_device: bool,
 }
 
 /// A constraint that a move or a ban left.
@@ -212,6 +215,24 @@ pub struct Overview {
     pub plan: Plan,
     /// What happened last, newest first.
     pub recent: Vec<Happening>,
+}
+
+impl Overview {
+    /// Puts the fence devices after the services, which people look for first.
+    #[must_use]
+    pub fn with_devices_last(mut self) -> Overview {
+        let mut is_device = false;
+        let (devices, mut services): (Vec<_>, Vec<_>) = self.resources.drain(..).partition(|row| {
+            // The members of a group stay with it.
+            if row.depth == 0 {
+                is_device = row.is_fence_device;
+            }
+            is_device
+        });
+
+        services.extend(devices);
+        Overview { resources: services, ..self }
+    }
 }
 
 /// What the daemon has to add to the CIB; nothing for a file.
@@ -363,6 +384,8 @@ fn add_row(
         notes: notes(cluster, rsc, &instances),
         instances,
         promotable: copies::is_promotable(cluster, rsc),
+        is_fence_device: !leaves.is_empty()
+            && leaves.iter().all(|&leaf| cluster[leaf].is_fence_device),
         built_in_on: built_in.into_iter().filter(|_| !is_group).map(String::from).collect(),
     });
     if is_group {

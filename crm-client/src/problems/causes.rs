@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crm_core::explain::{self, Origin};
 use crm_core::model::properties::name;
-use crm_core::scheduler::model::{Cause as Step, NodeIx, RscIx, View as _};
+use crm_core::scheduler::model::{Cause as Step, NodeIx, RscIx, Task, View as _};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -64,6 +64,7 @@ pub(super) fn link(it: &Assessment, all: &mut [Problem]) {
 /// Finds problems by their position in the list.
 struct Search<'a> {
     it: &'a Assessment,
+    all: &'a [Problem],
     positions: BTreeMap<(Code, Option<&'a str>), usize>,
     /// The primitives of each resource, with all their instances.
     leaves: BTreeMap<&'a str, Vec<RscIx>>,
@@ -78,7 +79,7 @@ impl<'a> Search<'a> {
             let name = printable_id(&it.cluster[rsc]);
             leaves.entry(name).or_default().extend(it.cluster.leaves(rsc));
         }
-        Search { it, positions, leaves }
+        Search { it, all, positions, leaves }
     }
 
     fn find(&self, codes: &[Code], subject: Option<&str>) -> Option<usize> {
@@ -99,8 +100,14 @@ impl<'a> Search<'a> {
         if let Some(Cause { code, subject }) = &problem.cause {
             return self.find(&[*code], subject.as_deref());
         }
+        if matches!(problem.code, Code::ConfigurationReadOnly | Code::ConfigurationProvisional) {
+            return self.behind_restriction();
+        }
+
         let subject = problem.subject.as_deref()?;
         match problem.code {
+            Code::OperationFailed => self.behind_failed_start(problem),
+            Code::ResourceMultipleActive => self.unclean_host(self.leaves.get(subject)?),
             Code::NodeOffline | Code::NodeUnclean => {
                 self.behind_node(self.it.cluster.node_named(subject)?)
             }
@@ -118,6 +125,35 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Commits need the disks of the members, so a failed disk or else an absent node restricts them.
+    fn behind_restriction(&self) -> Option<usize> {
+        let cluster = &*self.it.cluster;
+        let mut members =
+            cluster.node_order.iter().filter(|&&node| cluster[node].connection.is_none());
+
+        let disk = self.all.iter().position(|problem| problem.code == Code::DiskFailed);
+        disk.or_else(|| members.find_map(|&node| self.of_node(node)))
+    }
+
+    /// The readiness check that has failed for the same resource on the same node.
+    fn behind_failed_start(&self, failure: &Problem) -> Option<usize> {
+        let cluster = &*self.it.cluster;
+        let node = &failure.occurrence.as_ref()?.node;
+        let resource = failure.subject.as_deref()?;
+
+        let defect = self.all.iter().position(|other| {
+            other.code == Code::NodeNotReady
+                && other.subject == failure.subject
+                && other.node.as_ref() == Some(node)
+        })?;
+        let is_start = failed_operations(cluster).any(|(history, op)| {
+            op.task == Some(Task::Start)
+                && failed_resource(op) == resource
+                && *cluster[history.node].name == **node
+        });
+        is_start.then_some(defect)
+    }
+
     /// A guest goes down with its container, and any remote node with the member that holds its connection.
     fn behind_node(&self, node: NodeIx) -> Option<usize> {
         let cluster = &*self.it.cluster;
@@ -128,11 +164,15 @@ impl<'a> Search<'a> {
     /// The unclean node on which one of these was active, or its own failure.
     fn behind_outage(&self, leaves: &[RscIx]) -> Option<usize> {
         let cluster = &*self.it.cluster;
+        let mut failed = leaves.iter().filter(|&&l| cluster[l].failed || cluster[l].blocked);
+        self.unclean_host(leaves).or_else(|| failed.find_map(|&leaf| self.failure(leaf)))
+    }
+
+    fn unclean_host(&self, leaves: &[RscIx]) -> Option<usize> {
+        let cluster = &*self.it.cluster;
         let nodes = leaves.iter().flat_map(|&leaf| &cluster[leaf].active_on);
         let mut unclean = nodes.filter(|&&node| cluster[node].unclean);
-        let mut failed = leaves.iter().filter(|&&l| cluster[l].failed || cluster[l].blocked);
-        let node = unclean.find_map(|&node| self.of_node(node));
-        node.or_else(|| failed.find_map(|&leaf| self.failure(leaf)))
+        unclean.find_map(|&node| self.of_node(node))
     }
 
     /// What forbids a node to a leaf, or to what it is in.

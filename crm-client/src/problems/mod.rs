@@ -88,7 +88,7 @@ pub use examination::{Examination, survey_members};
 pub use failover::failover_advice;
 pub use fencing::needless_delay;
 pub(crate) use fencing::newly_unfenceable;
-pub use order::cause_first;
+pub use order::{Entry, cause_first, entries};
 pub use remote::Attachment;
 pub use reported::runs_only_corosync;
 pub use survey::{Survey, renew_readiness};
@@ -130,6 +130,18 @@ pub struct Problem {
     /// Replaces a text that quotes an agent's exit reason; see [`Problem::public_text`].
     #[serde(skip)]
     pub without_exit_reason: Option<String>,
+    /// Set for a fault that other nodes can have too.
+    #[serde(skip)]
+    pub occurrence: Option<Occurrence>,
+}
+
+/// A fault on one node. Problems with equal statements are one [`Entry`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Occurrence {
+    /// The node.
+    pub node: String,
+    /// What is wrong, without that node and without a time.
+    pub statement: String,
 }
 
 impl Problem {
@@ -152,6 +164,7 @@ impl Problem {
             condition: None,
             node: None,
             without_exit_reason: None,
+            occurrence: None,
         }
     }
 
@@ -196,6 +209,7 @@ impl Problem {
             self.help = "ask an administrator".into();
         }
 
+        self.occurrence = None;
         let subject = self.subject.as_deref().unwrap_or("the cluster");
         self.text = format!("{subject}: {} The reason is hidden from you.", self.code.meaning());
     }

@@ -10,7 +10,7 @@ use crm_core::scheduler::model::{RscIx, View as _};
 
 use super::agents::{is_candidate, is_missing, primitives};
 use super::resources::is_enabled;
-use super::{Assessment, Code, Problem, Scope};
+use super::{Assessment, Code, Occurrence, Problem, Scope};
 use crate::describe::node_list;
 use crate::service::Observed;
 use crate::service::readiness::{Defect, Difference, Readiness, Variant};
@@ -144,10 +144,12 @@ fn report_defect(placement: &Placement<'_>, defect: &Defect<'_>, problems: &mut 
         return;
     }
 
-    let text = format!("{node} is not ready for {}: {}", node_list(resources, ", "), defect.reason);
+    let statement = format!("not ready for {}: {}", node_list(resources, ", "), defect.reason);
+    let text = format!("{node} is {statement}");
     let help = format!("{}; 'crm cluster health' checks again", defect.remedy());
     let problem = Problem::new(Code::NodeNotReady, first, text, help);
-    problems.push(Problem { node: Some(node.into()), ..problem });
+    let occurrence = Some(Occurrence { node: node.into(), statement });
+    problems.push(Problem { node: Some(node.into()), occurrence, ..problem });
 }
 
 /// The problem for something that differs between the nodes. Only nodes that may start its resources are compared.

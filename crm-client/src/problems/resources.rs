@@ -527,7 +527,9 @@ fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
         let is_fence_device = history.rsc.is_some_and(|rsc| it.cluster[rsc].is_fence_device);
         let without_exit_reason =
             (!is_fence_device).then(|| describe::failure_summary(&it.cluster, op, node));
-        all.push(Problem { without_exit_reason, ..problem });
+        let statement = describe::failure_statement(&it.cluster, op);
+        let occurrence = Some(super::Occurrence { node: node.to_string(), statement });
+        all.push(Problem { without_exit_reason, occurrence, ..problem });
     }
 }
 

@@ -1,4 +1,4 @@
-//! The overview as text: aligned columns when piped, tables with colours on a terminal.
+//! The complete overview as text: aligned columns when piped, tables with colours on a terminal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -82,6 +82,12 @@ pub fn text(overview: &Overview, look: Look) -> String {
 }
 
 fn headline(overview: &Overview, look: Look) -> String {
+    let line = format!("{}; {}", summary(overview), ctime(overview.time));
+    paint(&line, "1", look) + "\n"
+}
+
+/// The cluster's name, its nodes, quorum and coordinator.
+pub(super) fn summary(overview: &Overview) -> String {
     let name = if overview.cluster.is_empty() {
         "Cluster".to_string()
     } else {
@@ -101,8 +107,7 @@ fn headline(overview: &Overview, look: Look) -> String {
         .coordinator
         .as_ref()
         .map_or_else(|| ", no coordinator".to_string(), |dc| format!(", coordinator {dc}"));
-    let line = format!("{name}: {nodes}{quorum}{dc}; {}", ctime(overview.time));
-    paint(&line, "1", look) + "\n"
+    format!("{name}: {nodes}{quorum}{dc}")
 }
 
 fn troubles(overview: &Overview, look: Look, out: &mut String) {
@@ -149,13 +154,13 @@ fn ages(times: &[i64], now: i64) -> Option<String> {
 }
 
 /// For how long services have had their state, or nothing if that is not known.
-fn duration(services: &[&Service], now: i64) -> String {
+pub(super) fn duration(services: &[&Service], now: i64) -> String {
     let times = Vec::from_iter(services.iter().filter_map(|service| service.since));
     ages(&times, now).map_or(String::new(), |age| format!(" for {age}"))
 }
 
 /// How long ago the failovers of services were tested. Those with a test outstanding show its command instead.
-fn test_age(services: &[&Service], now: i64) -> Option<String> {
+pub(super) fn test_age(services: &[&Service], now: i64) -> Option<String> {
     let all = services.iter().map(|service| &service.evidence);
     let tested = all.filter(|evidence| evidence.test_command.is_none());
     ages(&Vec::from_iter(tested.filter_map(|evidence| evidence.failover_tested_at)), now)
@@ -403,7 +408,7 @@ fn section(title: &str, look: Look, out: &mut String) {
     out.push_str(&format!("\n{}\n", paint(&format!("{title}:"), "1", look)));
 }
 
-fn paint(text: &str, code: &str, look: Look) -> String {
+pub(super) fn paint(text: &str, code: &str, look: Look) -> String {
     if look.fancy { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_string() }
 }
 

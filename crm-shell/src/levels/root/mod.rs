@@ -137,7 +137,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new(
         "status",
         "status [--watch | <option> ...]",
-        "show problems, nodes, resources and recent events",
+        "show the services, the nodes and the problems",
         (0, None),
         &[Argument::OneOf(&[
             "--watch",
@@ -158,10 +158,11 @@ pub const COMMANDS: &[Command] = &[
         ])],
         Action::Run(status),
     )
-    .help("Without options: problems, pending actions, nodes, resources, constraints left by move and ban, and \
-           recent events.\n\
-           --watch: the same as a live, interactive screen.\n\
-           The other options show what crm_mon shows: 'full' everything, 'inactive' also stopped resources, \
+    .help("A terminal shows one screen: the services, the nodes, and each cause of a problem with its next step.\n\
+           'full' adds every problem, the tables of nodes and resources, and recent events. A pipe gets all that without \
+           an option, and with 'full' the same as with 'verbose'.\n\
+           --watch: a live, interactive screen.\n\
+           The other options show what crm_mon shows: 'verbose' also node attributes, 'inactive' also stopped resources, \
            'bynode' by node, 'ops' and 'timing' the operations, 'xml', 'html' and 'simple' for programs.\n\
            Options with a dash, such as -A or --group-by-node, are passed to crm_mon.\n\
            With the setting status_format=crmsh, output that is not a terminal is that of crmsh."),

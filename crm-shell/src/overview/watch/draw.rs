@@ -3,6 +3,7 @@
 use crm_client::describe::{ago, ctime};
 use crm_client::overview::{Happening, Overview};
 use crm_client::plan::{Step, StepState};
+use crm_client::problems::entries;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
@@ -12,40 +13,28 @@ use ratatui::widgets::{
 };
 
 use super::{Dialog, Model, Pane};
+use crate::overview::rows::{self, Tone};
 use crate::overview::text::{node_since, places, since};
 
 /// Draws everything.
 pub fn draw(model: &Model, frame: &mut Frame<'_>) {
     let overview = &model.overview;
-    let wrapped: usize = overview
-        .troubles
-        .iter()
-        .map(|t| 1 + t.text.len() / usize::from(frame.area().width.max(20)))
-        .sum();
-    let troubles = if wrapped == 0 { 0 } else { u16::try_from(wrapped + 2).unwrap_or(8).min(8) };
-    let nodes = u16::try_from(overview.nodes.len() + 3).unwrap_or(12).min(12);
-    let [head, trouble, nodes, resources, bottom, foot] = Layout::vertical([
-        Constraint::Length(1),
-        Constraint::Length(troubles),
-        Constraint::Length(nodes),
-        Constraint::Min(5),
-        Constraint::Length(9),
-        Constraint::Length(1),
-    ])
-    .areas(frame.area());
-    let [plan, recent] =
-        Layout::horizontal([Constraint::Percentage(50), Constraint::Percentage(50)]).areas(bottom);
+    let area = frame.area();
+    let problems = problem_lines(overview, area);
+    let heights = pane_heights(overview, problems.len(), area.height);
+    let [head, trouble, nodes, resources, bottom, foot] = Layout::vertical(heights).areas(area);
+
     headline(model, frame, head);
-    if troubles > 0 {
-        let lines: Vec<Line<'_>> =
-            overview.troubles.iter().map(|t| Line::styled(t.text.clone(), red())).collect();
-        let block = Block::bordered().title("Problems").border_style(red());
-        frame.render_widget(Paragraph::new(lines).wrap(Wrap { trim: false }).block(block), trouble);
-    }
+    let block = Block::bordered().title("Problems").border_style(red());
+    frame.render_widget(Paragraph::new(problems).block(block), trouble);
     node_table(model, frame, nodes);
     resource_table(model, frame, resources);
+
+    let [plan, recent] =
+        Layout::horizontal([Constraint::Percentage(50), Constraint::Percentage(50)]).areas(bottom);
     steps(overview, frame, plan);
     happenings(overview, frame, recent);
+
     footer(model, frame, foot);
     match &model.dialog {
         None => {}
@@ -75,6 +64,45 @@ pub fn draw(model: &Model, frame: &mut Frame<'_>) {
             frame.render_stateful_widget(list, area, &mut state);
         }
     }
+}
+
+/// The worst problem, and as many others as fit into a third of the screen.
+fn problem_lines(overview: &Overview, area: Rect) -> Vec<Line<'static>> {
+    let width = usize::from(area.width.saturating_sub(2)).max(20);
+    let room = usize::from(area.height / 3);
+    let entries = entries(&overview.troubles);
+
+    let mut lines = Vec::new();
+    for (position, entry) in entries.iter().enumerate() {
+        let rows = rows::of_entry(entry, width);
+        if position > 0 && lines.len() + rows.len() > room {
+            lines.push(Line::styled(format!("and {} more", entries.len() - position), dim()));
+            break;
+        }
+
+        lines.extend(rows.into_iter().map(|row| match row.tone {
+            Tone::Critical => Line::styled(row.text, red()),
+            Tone::Warning => Line::styled(row.text, Color::Yellow),
+            Tone::Plain | Tone::Heading | Tone::Good => Line::raw(row.text),
+        }));
+    }
+    lines
+}
+
+/// The heights of the panes, from top to bottom. The actions and events get only what the others leave.
+fn pane_heights(overview: &Overview, problem_lines: usize, height: u16) -> [Constraint; 6] {
+    /// The rows of a table's borders and titles.
+    const FRAME: usize = 3;
+
+    let problems = if problem_lines == 0 { 0 } else { problem_lines + 2 };
+    let nodes = (overview.nodes.len() + FRAME).min(usize::from(height / 4));
+    let resources = (overview.resources.len() + FRAME).min(10);
+
+    let left = usize::from(height).saturating_sub(2 + problems + nodes + resources);
+    let bottom = if left > FRAME { left.min(9) } else { 0 };
+
+    let length = |rows: usize| Constraint::Length(u16::try_from(rows).unwrap_or(u16::MAX));
+    [length(1), length(problems), length(nodes), Constraint::Min(5), length(bottom), length(1)]
 }
 
 fn red() -> Style {
@@ -175,7 +203,12 @@ fn resource_table(model: &Model, frame: &mut Frame<'_>, area: Rect) {
             () => Color::Green,
         };
         let name = format!("{}{}", "  ".repeat(row.depth), row.name);
-        let notes = if row.notes.is_empty() { row.kind.clone() } else { row.notes.join(", ") };
+        let service = model.overview.services.iter().find(|service| service.name == row.name);
+        let notes = match service {
+            _ if !row.notes.is_empty() => row.notes.join(", "),
+            Some(service) => service.summary(),
+            None => row.kind.clone(),
+        };
         Row::new(vec![
             Cell::new(name).style(name_style(model, &row.name)),
             Cell::new(row.state.clone()).style(Style::new().fg(colour)),
@@ -189,7 +222,7 @@ fn resource_table(model: &Model, frame: &mut Frame<'_>, area: Rect) {
         Constraint::Length(11),
         Constraint::Fill(2),
         Constraint::Length(8),
-        Constraint::Fill(2),
+        Constraint::Fill(3),
     ];
     let active = model.pane == Pane::Resources;
     let mut table = Table::new(rows, widths)

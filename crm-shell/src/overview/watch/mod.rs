@@ -142,7 +142,7 @@ impl Model {
     /// The screen at the beginning.
     pub fn new(overview: Overview) -> Model {
         Model {
-            overview,
+            overview: overview.with_devices_last(),
             pane: Pane::Resources,
             at: (0, 0),
             dialog: None,
@@ -171,7 +171,7 @@ impl Model {
                 self.changed.insert(row.name.clone(), MARKED);
             }
         }
-        self.overview = overview;
+        self.overview = overview.with_devices_last();
         self.missed = None;
         self.at.0 = self.at.0.min(self.overview.nodes.len().saturating_sub(1));
         self.at.1 = self.at.1.min(self.overview.resources.len().saturating_sub(1));
@@ -317,4 +317,4 @@ fn first(binding: &Binding) -> Vec<String> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

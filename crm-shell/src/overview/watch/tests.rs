@@ -41,6 +41,7 @@ fn resource(name: &str, state: &str, node: &str) -> ResourceRow {
         built_in_on: Vec::new(),
         instances: Vec::new(),
         promotable: false,
+        is_fence_device: false,
     }
 }
 
@@ -88,7 +89,11 @@ fn overview() -> Overview {
 }
 
 fn screen(model: &Model) -> String {
-    let mut terminal = Terminal::new(TestBackend::new(80, 28)).unwrap();
+    screen_of(model, 28)
+}
+
+pub fn screen_of(model: &Model, rows: u16) -> String {
+    let mut terminal = Terminal::new(TestBackend::new(80, rows)).unwrap();
     terminal.draw(|frame| draw(model, frame)).unwrap();
     let buffer = terminal.backend().buffer();
     let width = usize::from(buffer.area.width);

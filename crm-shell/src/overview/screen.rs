@@ -8,7 +8,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use crm_client::describe::{FEW, node_list};
-use crm_client::overview::{NodeRow, Overview, ResourceRow};
+use crm_client::overview::{NodeRow, Overview, ResourceRow, UNCLEAN};
 use crm_client::problems::entries;
 use crm_client::service::{Service, Serving};
 
@@ -204,8 +204,9 @@ fn offer_details(screen: &mut Screen, overview: &Overview) {
 
     let devices = overview.resources.iter().filter(|row| row.depth == 0 && row.is_fence_device);
     let devices = devices.map(|row| {
-        let state = if row.places.is_empty() { row.state.clone() } else { place(row) };
-        format!("{} {state}", row.name)
+        let is_settled = matches!(row.state.as_str(), "Started" | UNCLEAN);
+        let state = if is_settled { "" } else { &row.state };
+        format!("{} {state} {}", row.name, place(row)).trim_end().to_string()
     });
     screen.offer_list("Fence devices: ", devices);
 

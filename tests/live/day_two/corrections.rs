@@ -68,6 +68,10 @@ pub fn untried(stage: &Stage) -> Result<(), Failed> {
     stage.until("it is forgotten", || stage.sh("w1", is_forgotten).is_ok())?;
     assert_eq!(actions(stage, HOSTS)?, [""; 0]);
 
+    // A script does not pause between the two.
+    stage.sh("w1", "! crm -w configure primitive new ocf:test:Recorded && crm configure undo")?;
+    stage.until("it is forgotten again", || stage.sh("w1", is_forgotten).is_ok())?;
+
     stage.sh("w1", "! crm -w configure primitive new ocf:test:Recorded")?;
     on_both(stage, "! grep 'must be fenced' /var/log/crm.log")?;
 

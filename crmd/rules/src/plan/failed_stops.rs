@@ -99,8 +99,10 @@ fn erase_history(cib: &Element, mark: &Mark, input: &mut Element) {
     }
 }
 
+/// It reads the last operation, because the cluster clears the record of the failure once the resource is deleted.
 fn has_failed_stop(cib: &Element, mark: &Mark) -> bool {
     let histories = status::node_named(cib, &mark.node).into_iter().flat_map(NodeState::resources);
     let own = histories.filter(|history| base(history.id()) == mark.resource);
-    own.filter_map(ResourceHistory::activity).any(|activity| activity.has_failed_stop)
+    let active = own.filter(|history| history.activity().is_some());
+    active.filter_map(ResourceHistory::last).any(|operation| operation.name() == "stop")
 }

@@ -268,7 +268,7 @@ impl Acting {
         for mark in obsolete {
             match mark.kind {
                 Kind::Moved | Kind::Restarted => forget_failures(outlook, &mark, out),
-                // The node reports the erasure later. Until then, only the mark keeps it from being fenced.
+                // The mark stays until a later review, because it also keeps the removal from probing the resource again.
                 Kind::Untried if untried::is_left_over(cx, &mark) => {
                     untried::forget(&mark, out);
                     self.review_by(now + REMEDY_SPACING);

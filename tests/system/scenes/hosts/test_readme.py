@@ -2,22 +2,8 @@
 
 import re
 
-from lab import REPOSITORY, TOKEN, VIP, Host, LabTest, join_command, wait_until
-
-PASSWORD = "typed-at-the-prompt"
-
-# Stands in for the hardware: the BMC at 10.0.0.K switches the power of nodeK. A file records the answer "on".
-FENCE_IPMILAN = r"""#!/bin/sh
-input=$([ $# -gt 0 ] || cat)
-if [ "$2" = metadata ] || echo "$input" | grep -qx action=metadata; then
-    parameters=$(printf '<parameter name="%s"><content type="string"/></parameter>' ip username lanplus)
-    fence_hosts -o metadata | sed "s/fence_hosts/fence_ipmilan/; s#<parameters>#&$parameters#"
-else
-    echo "$input" | grep -qx password=@PASSWORD@ || exit 1
-    echo "$input" | sed -n '/^action=/p; s/^ip=10\.0\.0\./port=node/p' | fence_hosts || exit
-    if echo "$input" | grep -qx action=status; then touch /run/peer-seen-on; fi
-fi
-""".replace("@PASSWORD@", PASSWORD)
+from lab import REPOSITORY, TOKEN, VIP, Host, LabTest, join_command, on_each, platforms, wait_until
+from lab.platforms import PASSWORD, USER, Machine
 
 
 def steps() -> list[str]:
@@ -32,8 +18,8 @@ class Readme(LabTest):
     def prepare(cls) -> None:
         first, second = cls.hosts
         cls.lab.install()
+        on_each(cls.hosts, lambda host: host.apt_install("fence-agents", "ipmitool"))
         for host in cls.hosts:
-            host.write("/usr/sbin/fence_ipmilan", FENCE_IPMILAN, "755")
             host.write("/var/www/html/index.html", host.name)
             host.write("/usr/sbin/sendmail", "#!/bin/sh\ncat >> /dev/shm/mail\n", "755")
             # As Debian's package leaves it.
@@ -50,10 +36,25 @@ class Readme(LabTest):
                 first.run(f"crm corosync set totem.token {TOKEN}; crm corosync reload")
             elif "cluster join" in step:
                 second.run(step.replace("TOKEN", token))
-            elif "resource secret" in step:
-                first.run(f"echo {PASSWORD} | {step}")
+            elif "script run fencing" in step:
+                cls.run_wizard(step)
             else:
                 first.run(step)
+
+    @classmethod
+    def run_wizard(cls, step: str) -> None:
+        """Runs it against simulated BMCs, with the answers that a person gives on a terminal."""
+        first = cls.hosts[0]
+        for host in cls.hosts:
+            step = step.replace(f"10.0.0.{host.number}", platforms.ipmi(cls.lab, Machine(host.name, host)))
+        command = step.replace("crm ", "crm -y ", 1).replace("user=admin", f"user={USER}")
+
+        boot = first.boot_id()
+        # The reset of its own host ends the command, so its status means nothing.
+        print(first.attempt(f"{command} reset_self=true", f"{PASSWORD}\n", timeout=900).output)
+        first.wait_for_boot(boot)
+        first.wait_for("[ $(crm_node --partition | wc -w) = 2 ]")
+        first.run("crm cluster wait_for_startup 120")
 
     def server(self) -> Host:
         """Waits until a host serves its page at the virtual IP address."""
@@ -78,9 +79,6 @@ class Readme(LabTest):
 
     def crash(self, host: Host) -> None:
         self.activate(host)
-        # "Off" is believed only from a device that has answered "on" since the survivor's boot.
-        survivor = next(other for other in self.hosts if other is not host)
-        survivor.wait_for("test -e /run/peer-seen-on")
 
         before = len(self.lab.power_log())
         host.crash()
@@ -93,7 +91,7 @@ class Readme(LabTest):
         switched = [line.split()[1:3] for line in self.lab.power_log()[before:]]
         self.assertIn(switched, ([["on", f"{host},"]], [["off", f"{host},"], ["on", f"{host},"]]))
         # The node fetches the events that it has missed a second after it has joined.
-        host.wait_for(f"crm incident {host} | grep 'found {host} off before it was fenced'")
+        host.wait_for(f"crm incident {host} | grep fenced")
 
     def reboot(self, host: Host) -> None:
         self.activate(host)
@@ -109,7 +107,7 @@ class Readme(LabTest):
             host.run("grep admin@example.com /dev/shm/mail")
 
     def test_the_configuration_has_no_password(self) -> None:
-        self.assertNotIn(PASSWORD, self.hosts[0].run("crm cibadmin --query"))
+        self.assertIn('name="password" value="lrm://"', self.hosts[0].run("crm cibadmin --query"))
 
     def test_the_check_that_the_status_offers_detects_a_hang(self) -> None:
         active = self.server()

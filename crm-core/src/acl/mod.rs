@@ -5,7 +5,7 @@
 //! its ancestors; writing follows the nearest `write` or `deny`. Without a mark, access is denied. On one element,
 //! `deny` overrides `write`, and `write` overrides `read`.
 //!
-//! `docs/reference/access.md` lists where this is stricter than Pacemaker 2.1.
+//! `docs/design/access.md` lists where this is stricter than Pacemaker 2.1.
 
 mod change;
 mod commands;

@@ -1,5 +1,5 @@
 //! Our DRBD agent beside LINBIT's, on the same states of a simulated kernel module: exit statuses, promotion scores
-//! and calls are equal, except for the differences that `docs/guide/mysql-drbd.md` lists.
+//! and calls are equal, except for the differences that `docs/design/lrm.md` lists.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};

@@ -1,4 +1,4 @@
-//! The limits that `docs/guide/api.md` states.
+//! The limits that `docs/design/web.md` states.
 
 use std::time::Duration;
 

@@ -2,7 +2,17 @@
 
 import re
 
-from lab import REPOSITORY, TOKEN, VIP, Host, LabTest, join_command, on_each, platforms, wait_until
+from lab import (
+    REPOSITORY,
+    TOKEN,
+    VIP,
+    Host,
+    LabTest,
+    join_command,
+    on_each,
+    platforms,
+    wait_until,
+)
 from lab.platforms import PASSWORD, USER, Machine
 
 

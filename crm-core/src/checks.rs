@@ -202,13 +202,15 @@ impl Check {
                     && let Some(at_s) = op.last_change
                 {
                     let timeout_s = op_timeout(cluster, leaf, task, 0) / 1000;
-                    starts.push(Start { at_s, answer_due_s: at_s.saturating_add(timeout_s) });
+                    let answer_due_s = at_s.saturating_add(timeout_s);
+                    starts.push(Start { at_s, call: op.call, answer_due_s });
                 }
             }
         }
 
         Some(Start {
             at_s: starts.iter().map(|start| start.at_s).max()?,
+            call: starts.iter().map(|start| start.call).max()?,
             answer_due_s: starts.iter().map(|start| start.answer_due_s).max()?,
         })
     }
@@ -228,6 +230,8 @@ impl Check {
 pub struct Start {
     /// When its last operation began.
     pub at_s: i64,
+    /// The call ID of that operation, which tells two starts within one second apart.
+    pub call: i64,
     /// When the timeouts of its operations expire. The service has until then for its first answer.
     pub answer_due_s: i64,
 }
@@ -261,7 +265,7 @@ impl Answer {
             Answer::Awaited => "awaited",
             Answer::Missing => "missing",
         };
-        start.map_or(word.to_string(), |start| format!("{word}@{}", start.at_s))
+        start.map_or(word.to_string(), |start| format!("{word}@{}.{}", start.at_s, start.call))
     }
 }
 
@@ -295,6 +299,14 @@ mod tests {
     fn a_group_has_one_check_whose_subject_is_its_first_program() {
         let meta = "<nvpair id='c' name='check' value='http://shop/'/>";
         assert_eq!(checks(meta, ""), [("app".into(), Some("http://shop/".into()), 10)]);
+    }
+
+    #[test]
+    fn an_answer_does_not_count_for_a_restart_within_the_same_second() {
+        let first = Start { at_s: 1000, call: 5, answer_due_s: 1020 };
+        let second = Start { call: 8, ..first };
+
+        assert_ne!(Answer::Good.value(Some(first)), Answer::Good.value(Some(second)));
     }
 
     #[test]

@@ -44,7 +44,7 @@ impl Watch {
     /// its check or its timeouts does not give it its start timeout again.
     pub fn succeeded_by(&self, duty: Duty, now_s: i64) -> Watch {
         let started_at = |duty: &Duty| match duty.role {
-            Role::Host { start } => start.map(|start| start.at_s),
+            Role::Host { start } => start.map(|start| (start.at_s, start.call)),
             Role::Client { .. } => None,
         };
         let is_same_start = started_at(&self.duty) == started_at(&duty);
@@ -197,7 +197,8 @@ mod tests {
 
     use super::*;
 
-    const STARTED: Role = Role::Host { start: Some(Start { at_s: 1000, answer_due_s: 1060 }) };
+    const STARTED: Role =
+        Role::Host { start: Some(Start { at_s: 1000, call: 5, answer_due_s: 1060 }) };
 
     fn watch(role: Role) -> Watch {
         let timeout = Duration::from_secs(10);
@@ -267,7 +268,7 @@ mod tests {
         let mut watch = watch(STARTED);
 
         run(&mut watch, 10, &refused());
-        assert_eq!((watch.published(), code(&watch)), (Some("awaited@1000".into()), None));
+        assert_eq!((watch.published(), code(&watch)), (Some("awaited@1000.5".into()), None));
 
         run(&mut watch, 50, &refused());
         assert_eq!(watch.answer(), Some(Answer::Awaited));
@@ -283,7 +284,7 @@ mod tests {
         run(&mut earlier, 1, &Reply::Good);
 
         for (at_s, expected) in [(1000, "no-answer"), (1001, "answer-awaited")] {
-            let role = Role::Host { start: Some(Start { at_s, answer_due_s: 1090 }) };
+            let role = Role::Host { start: Some(Start { at_s, call: 5, answer_due_s: 1090 }) };
             let mut watch = earlier.succeeded_by(watch(role).duty, 1002);
 
             run(&mut watch, 11, &refused());

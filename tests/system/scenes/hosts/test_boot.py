@@ -83,11 +83,13 @@ class Boot(LabTest):
         host = self.hosts[1]
         settings = "/run/systemd/system/crm.service.d/timeout.conf"
         host.run("systemctl stop crm")
-        # The delay counts from the boot.
-        delay = int(float(host.run("cut -d' ' -f1 /proc/uptime"))) + 10
-        host.write("/etc/default/sbd", f"SBD_DELAY_START={delay}\nSBD_WATCHDOG_DEV=/dev/null\n")
         host.write(settings, "[Service]\nTimeoutStartSec=5s\n")
-        host.run(f"systemctl daemon-reload; systemctl start crm; rm /etc/default/sbd {settings}; systemctl daemon-reload")
+        host.run("systemctl daemon-reload")
+
+        # The delay counts from the boot. The same command starts the daemon, so that a busy machine does not use it up.
+        delay = "$(($(cut -d. -f1 /proc/uptime) + 15))"
+        host.run(f"printf 'SBD_DELAY_START=%s\\nSBD_WATCHDOG_DEV=/dev/null\\n' {delay} > /etc/default/sbd; systemctl start crm")
+        host.run(f"rm /etc/default/sbd {settings}; systemctl daemon-reload")
         self.assertIn("SBD_DELAY_START: the daemon is started in", host.journal("-b -u crm"))
         self.assert_started_once(host)
 

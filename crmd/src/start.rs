@@ -374,13 +374,17 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
             Some(next) => controller.with_next_nodes(next),
             None => controller,
         };
+        // A node that inherits running resources has a past, even if no ledger records it yet.
+        let is_new = !is_imported
+            && running.last_run() == LastRun::Left
+            && journal.archive().ledger().is_none();
         let controller = controller
             .with_secrets(secrets)
             .with_fence_state(FenceStateFile::load(&places.state))
             .with_running(running.all())
             .with_saved(|name| running.saved(name))
             .with_unprotected(unprotected)
-            .with_new_ledger(journal.archive().ledger().is_none())
+            .with_new_ledger(is_new)
             .with_start_state(start_state)
             .with_lease(lease);
         let kept = Kept { running, journal, beginning, supervisor: link, device, api };

@@ -43,6 +43,7 @@ pub struct Unserved {
     faults: Faults,
     /// The second crashes that have been delivered since the last review.
     crashes: Vec<Complaint>,
+    recent_runs: untried::RecentRuns,
     /// Present while this member coordinates.
     acting: Option<Acting>,
 }
@@ -93,7 +94,8 @@ impl Unserved {
         result: &OpResult,
         out: &mut Outbox,
     ) {
-        if untried::on_result(cx, observations, from, result, out)
+        self.recent_runs.on_result(result, cx.now.mono);
+        if untried::on_result(cx, observations, &self.recent_runs, from, result, out)
             && let Some(acting) = &mut self.acting
         {
             acting.review_by(cx.now.mono + REMEDY_SPACING);

@@ -8,6 +8,7 @@ use crm_core::model::status::history::TransitionKey;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Fenced, Result as OpResult};
 
+use super::cib::calls::is_probe;
 use super::context::Context;
 use super::outbox::Outbox;
 use super::{AlertNews, Effect};
@@ -51,8 +52,9 @@ pub fn fencing(cx: &Context, fenced: &Fenced, out: &mut Outbox) {
 /// reported.
 pub fn resource(cx: &Context, node: &str, result: &OpResult, out: &mut Outbox) {
     let target = TransitionKey::parse(&result.key).map_or(0, |k| k.target_rc);
-    let probe = result.operation == "monitor" && result.interval_ms == 0;
-    if (probe && result.rc == target) || matches!(&*result.operation, "cancel" | "delete") {
+    if (is_probe(result) && result.rc == target)
+        || matches!(&*result.operation, "cancel" | "delete")
+    {
         return;
     }
     let variables = [

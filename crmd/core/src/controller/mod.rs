@@ -237,7 +237,8 @@ impl Controller {
         self
     }
 
-    /// Sets whether this node has neither a ledger nor running resources. It then knows of no run of any resource, until a member sends one.
+    /// Sets whether this node has neither a ledger nor running resources. It then knows of no run of any resource, until a
+    /// member sends a ledger.
     #[must_use]
     pub fn with_new_ledger(mut self, is_new: bool) -> Controller {
         if is_new {

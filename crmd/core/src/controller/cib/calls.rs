@@ -51,11 +51,15 @@ pub fn is_failure(result: &OpResult) -> bool {
     history::is_failure(&result.key, result.status, result.rc)
 }
 
+/// Whether a result is that of a probe: a monitor that does not recur.
+pub fn is_probe(result: &OpResult) -> bool {
+    result.operation == "monitor" && result.interval_ms == 0
+}
+
 /// Whether a probe has found its resource active. The plan did not expect that, but nothing has failed.
 pub fn is_discovery(result: &OpResult) -> bool {
-    let is_probe = result.operation == "monitor" && result.interval_ms == 0;
     let has_completed = result.status == ExecutionStatus::Done as i32;
-    is_probe && has_completed && ExitCode(result.rc).is_running() && is_failure(result)
+    is_probe(result) && has_completed && ExitCode(result.rc).is_running() && is_failure(result)
 }
 
 /// Whether a result differs from the expected one only by being degraded: for example, "running, degraded" where

@@ -16,7 +16,7 @@ use crm_messaging::proto::peer::{Forget, Result as OpResult};
 use super::remedies::Edit;
 use super::{may_act, send_edit};
 use crate::controller::Observations;
-use crate::controller::cib::calls::{self, Host};
+use crate::controller::cib::calls::{self, Host, is_probe};
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
 
@@ -24,7 +24,7 @@ use crate::controller::outbox::Outbox;
 const PROBE_FINDINGS: [i32; 3] = [0, 7, 8];
 /// The exit codes with which it finds that resource active.
 const PROBE_ACTIVE: [i32; 2] = [0, 8];
-/// A run is in the ledger after this time at the latest.
+/// A working observer has recorded a run in the ledger after this time.
 const LEDGER_DELAY: Duration = Duration::from_secs(60);
 
 /// The primitives that have run so recently that the ledger may lack them.
@@ -54,10 +54,6 @@ impl RecentRuns {
     fn contains(&self, primitive: &str, now: Duration) -> bool {
         now <= self.until && self.primitives.contains(primitive)
     }
-}
-
-fn is_probe(result: &OpResult) -> bool {
-    result.operation == "monitor" && result.interval_ms == 0
 }
 
 /// The result of an operation has been delivered. Returns whether a mark was sent.

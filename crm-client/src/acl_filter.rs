@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crm_assess::{Cause, Finding, Report};
+use crm_assess::{Cause, Fault, Finding, Report};
 use crm_core::cib::Element;
 use crm_core::model::status;
 
@@ -72,21 +72,23 @@ impl Filter {
         !ids.contains(resource.split_once(':').map_or(resource, |(id, _)| id))
     }
 
+    /// Whether the user may read free text, as from the scheduler or the predictor, which can name anything.
     pub fn shows_reasons(&self) -> bool {
         !matches!(self, Filter::Hiding { shows_reasons: false, .. })
     }
 
-    /// Whether a sentence names nothing that is hidden.
-    pub fn shows_text(&self, text: &str) -> bool {
-        let words = text.split(|c: char| !c.is_alphanumeric() && !"_-.".contains(c));
-        words.map(|word| word.trim_end_matches('.')).all(|word| self.shows(word))
+    fn shows_faults(&self, faults: &[Fault]) -> bool {
+        faults.iter().flat_map(Fault::objects).all(|name| self.shows(name))
     }
 
     /// What the user may know of a service.
     pub fn service(&self, mut service: Service) -> Option<Service> {
-        service.reason.take_if(|text| !self.shows_text(text));
-        service.risk.take_if(|_| !self.shows_reasons());
-        service.evidence.retain_texts(|text| self.shows_reasons() && self.shows_text(text));
+        if !self.shows_reasons() {
+            service.reason = None;
+            service.risk = None;
+            service.evidence.doubt = None;
+            service.evidence.checks.clear();
+        }
         self.shows(&service.name).then_some(service)
     }
 
@@ -111,8 +113,10 @@ impl Filter {
         finding.services.retain(|service| self.shows(service));
         let hidden = all - finding.services.len();
         finding.services.extend((hidden > 0).then(|| hidden_resources(hidden)));
-        for failure in finding.failures.iter_mut().filter(|failure| !self.shows_text(failure)) {
-            *failure = HIDDEN_FAILURE.into();
+        for (failure, faults) in finding.failures.iter_mut().zip(&finding.faults) {
+            if !self.shows_faults(faults) {
+                *failure = HIDDEN_FAILURE.into();
+            }
         }
         finding.failures.dedup();
         self.cause(&mut finding.cause);
@@ -121,13 +125,17 @@ impl Filter {
     pub fn report(&self, report: &mut Report) {
         report.findings.iter_mut().for_each(|finding| self.finding(finding));
         report.services.retain(|summary| self.shows(&summary.service));
-        for summary in &mut report.services {
+
+        report.scenarios.retain(|scenario| self.shows_faults(&scenario.faults));
+        let visible: BTreeSet<&String> =
+            report.scenarios.iter().map(|scenario| &scenario.failure).collect();
+        for summary in report.services.iter_mut().filter(|_| !self.shows_reasons()) {
             let failures = summary.fatal.iter_mut().chain(&mut summary.failure);
-            for failure in failures.filter(|failure| !self.shows_text(failure)) {
+            for failure in failures.filter(|failure| !visible.contains(&**failure)) {
                 *failure = HIDDEN_FAILURE.into();
             }
         }
-        report.scenarios.retain(|scenario| self.shows_text(&scenario.failure));
+
         for scenario in &mut report.scenarios {
             scenario.impacts.retain(|impact| self.shows(&impact.service));
             for impact in &mut scenario.impacts {
@@ -135,8 +143,14 @@ impl Filter {
                 self.cause(&mut impact.cause);
             }
         }
-        report.assumptions.retain(|text| self.shows_text(text));
-        report.warnings.retain(|text| self.shows_text(text));
+
+        if !self.shows_reasons() {
+            report.assumptions.clear();
+        }
+        // Unlike a reason, a warning of the scheduler can name a set of parameters.
+        if matches!(self, Filter::Hiding { .. }) {
+            report.warnings.clear();
+        }
         report.warnings.extend(self.note().map(str::to_string));
         report.resilient &= !matches!(self, Filter::Blind);
     }
@@ -145,4 +159,24 @@ impl Filter {
 /// As `2 resources that you may not see`.
 pub fn hidden_resources(count: usize) -> String {
     format!("{count} resource{} that you may not see", if count == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::problems::{Code, Problem};
+
+    #[test]
+    fn a_problem_is_hidden_for_its_objects_or_for_its_free_text() {
+        let filter = Filter::Hiding { ids: ["app".to_string()].into(), shows_reasons: false };
+        let is_hidden = |mut problem: Problem| {
+            problem.restrict(&filter);
+            problem.text != "text"
+        };
+        let unconfirmed = Problem::new(Code::FencingUnconfirmed, "n2", "text", []);
+
+        assert!(!is_hidden(unconfirmed.clone()));
+        assert!(is_hidden(Problem { related: vec!["app".into()], ..unconfirmed }));
+        assert!(is_hidden(Problem::new(Code::ResourceStopped, "db", "text", [])));
+    }
 }

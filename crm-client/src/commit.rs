@@ -326,7 +326,7 @@ impl Client<'_> {
 
         let known = lint::order_cycles(before);
         for cycle in cycles.into_iter().filter(|cycle| !known.contains(cycle)) {
-            self.report(Message::warning(cycle.text).help(cycle.help));
+            self.report(Message::warning(&cycle.text).help(cycle.help()));
         }
     }
 
@@ -336,7 +336,7 @@ impl Client<'_> {
 
         for found in lint::new_short_stops(before, after, agents) {
             let text = format!("{}: {}", found.object, found.text);
-            self.report(Message::warning(text).help(found.help));
+            self.report(Message::warning(text).help(found.help()));
         }
     }
 
@@ -392,7 +392,7 @@ impl Client<'_> {
 
         let now = Moment::now();
         for problem in newly_unfenceable(&before.document(), &after.document(), now) {
-            self.report(Message::warning(problem.text).help(problem.help));
+            self.report(Message::warning(&problem.text).help(problem.help()));
         }
     }
 

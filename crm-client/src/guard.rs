@@ -111,7 +111,7 @@ impl Objections {
             (None, None) => return None,
         };
 
-        let mut steps = cause.remedies.clone();
+        let mut steps: Vec<String> = cause.remedies.iter().map(ToString::to_string).collect();
         if let Some(outage) =
             outage.filter(|outage| outage.basis == Basis::Failure && !outage.lacks_promotion)
         {
@@ -143,8 +143,7 @@ impl Objections {
         }
 
         for outage in &self.cost.outages {
-            let remedies = &outage.cause.remedies;
-            let help = if remedies.is_empty() { None } else { Some(remedies.join("; ")) };
+            let help = Some(outage.cause.help()).filter(|help| !help.is_empty());
             warnings.push(Message { help, ..Message::warning(outage.to_string()) });
         }
 

@@ -258,7 +258,7 @@ fn failure_keys<'a>(cib: &'a Element, resource: &str) -> BTreeSet<&'a str> {
 }
 
 fn reason(problem: &Problem) -> Reason {
-    Reason::new(&problem.text).help(problem.help.as_str())
+    Reason::new(&problem.text).help(problem.help())
 }
 
 /// Turns the reason why a change has failed, if there is one, into an error that adds that the change stays in force.
@@ -455,10 +455,10 @@ impl Client<'_> {
         let old_outage = observation.outage_of(|resource| down_before.contains(resource));
 
         if let Some(problem) = observation.interrupted_outage().or(new_outage) {
-            self.report(Message::warning(&problem.text).help(&problem.help));
+            self.report(Message::warning(&problem.text).help(problem.help()));
         } else if let Some(problem) = old_outage {
             let text = format!("as before the change, {}", problem.text);
-            self.report(Message::warning(text).help(&problem.help));
+            self.report(Message::warning(text).help(problem.help()));
         }
     }
 

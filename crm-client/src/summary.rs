@@ -12,6 +12,8 @@ pub struct NodeLine {
     pub task: String,
     /// The node; of a guest also its container.
     pub node: String,
+    /// The names in `node`.
+    pub objects: Vec<String>,
     /// Why.
     pub reason: String,
     /// What is done to it.
@@ -72,13 +74,15 @@ fn node_lines(plan: &Plan) -> Vec<Line> {
             _ => return None,
         };
         let reason = action.reason.as_ref().filter(|_| action.marks.required())?.to_string();
-        let node = match plan.guest_container(node) {
+        let name = plan[node].name.to_string();
+        let (node, objects) = match plan.guest_container(node) {
             Some(container) => {
-                format!("{} (resource: {})", plan[node].name, plan[container].id)
+                let id = plan[container].id.to_string();
+                (format!("{name} (resource: {id})"), vec![name, id])
             }
-            None => plan[node].name.to_string(),
+            None => (name.clone(), vec![name]),
         };
-        Some(Line::Node(NodeLine { task, node, reason, action: ix }))
+        Some(Line::Node(NodeLine { task, node, objects, reason, action: ix }))
     };
     (0..plan.actions.len()).rev().map(ActionIx::next).filter_map(line).collect()
 }

@@ -99,7 +99,7 @@ fn refusal_of_restart(cluster: &mut dyn Access) -> Option<Message> {
     if let Some(problem) = drop_ins::read(UNIT).map_or_else(Some, |unit| drop_ins::obstacle(&unit))
     {
         let text = format!("the daemon is not restarted, because {problem}");
-        let help = format!("{} and 'crm cluster restart'", drop_ins::HELP);
+        let help = format!("{} and 'crm cluster restart'", drop_ins::remedy());
         return Some(Message::error(text).help(help));
     }
 

@@ -255,7 +255,7 @@ pub fn lint(session: &mut Session, _call: &Call<'_>) -> Outcome {
     if session.printer.json {
         let all: Vec<serde_json::Value> = findings
             .iter()
-            .map(|f| serde_json::json!({ "rule": f.code, "object": f.subject, "message": f.text, "help": f.help }))
+            .map(|f| serde_json::json!({ "rule": f.code, "object": f.subject, "message": f.text, "help": f.help() }))
             .collect();
         return session.printer.print_json(&all);
     }
@@ -263,8 +263,8 @@ pub fn lint(session: &mut Session, _call: &Call<'_>) -> Outcome {
     for finding in &findings {
         let object = finding.subject.as_deref().unwrap_or_default();
         out.push_str(&format!("{object}: {} [{}]\n", finding.text, finding.code));
-        if !finding.help.is_empty() {
-            out.push_str(&format!("  help: {}\n", finding.help));
+        if !finding.steps.is_empty() {
+            out.push_str(&format!("  help: {}\n", finding.help()));
         }
     }
     if findings.is_empty() {

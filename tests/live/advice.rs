@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 
-use crm_client::problems::advised;
 use libtest_mimic::Failed;
 use serde_json::Value;
 
@@ -53,8 +52,8 @@ fn problem<'a>(stage: &'a Stage, host: &'a str, code: &'a str, about: &'a str) -
 }
 
 impl Problem<'_> {
-    /// Waits until the problem is reported, or until it is not. Returns its help and its text.
-    fn wait(&self, is_wanted: bool) -> Result<String, Failed> {
+    /// Waits until the problem is reported, or until it is not. Returns it, or null.
+    fn wait(&self, is_wanted: bool) -> Result<Value, Failed> {
         let (last, found) = (RefCell::new(String::new()), RefCell::new(None));
         let is_so = || {
             last.replace(
@@ -64,7 +63,7 @@ impl Problem<'_> {
             let Some(all) = health["problems"].as_array() else { return false };
             let is_it =
                 |p: &&Value| p["code"] == self.code && p["text"].to_string().contains(self.about);
-            found.replace(all.iter().find(is_it).map(|p| format!("{} {}", p["help"], p["text"])));
+            found.replace(all.iter().find(is_it).cloned());
             found.borrow().is_some() == is_wanted
                 && all.iter().all(|p| p["code"] != "state-unavailable")
         };
@@ -77,7 +76,9 @@ impl Problem<'_> {
     /// Waits for the problem, runs its advised command that starts with `choice` on each host, and waits for its end.
     fn ends_by(&self, choice: &str, hosts: &[&str]) -> Result<(), Failed> {
         let advice = self.wait(true)?;
-        let command = advised(&advice)
+        let steps = advice["steps"].as_array().into_iter().flatten();
+        let command = steps
+            .filter_map(|step| step["command"].as_str())
             .find_map(|it| it.strip_prefix("crm ").filter(|it| it.starts_with(choice)));
         let command = command.ok_or_else(|| format!("'{choice}' is not advised: {advice}"))?;
         // Unlike -F, -y only answers the question.

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use crm_core::Score;
+use crm_core::cib::requests::MOVE_PREFIX;
 use crm_core::explain::{self, Obstacle, Origin, Reason};
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::Plan;
 use crm_core::scheduler::model::{Cause as Scored, NodeIx, Role, RscIx, View};
 
@@ -112,14 +114,12 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
     {
         let reason =
             "the cluster does not recover unmanaged resources (maintenance, or is-managed=false)";
-        return Cause::new(reason, "end the maintenance, or run 'crm resource manage'");
+        return Cause::new(reason, "end the maintenance, or manage them again");
     }
     if report.obstacles.is_empty() {
         if let Some(other) = unmanaged_dependent(plan, rsc).filter(|_| plan[rsc].managed) {
-            return Cause::new(
-                format!("{other} is unmanaged and cannot be stopped"),
-                format!("crm resource manage {other}, or end its maintenance"),
-            );
+            let reason = format!("{other} is unmanaged and cannot be stopped");
+            return Cause::with_step(reason, manage(other));
         }
         let held = report.actions.iter().find(|action| action.held).map(|action| &action.because);
         let chain = [Some(&report.held), held, Some(&report.because)]
@@ -128,13 +128,13 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
             .find(|c| !c.is_empty());
         let reason =
             chain.map_or_else(|| format!("{name} is not recovered"), |chain| summary(chain));
-        return Cause::new(
-            reason,
-            report.remedy.unwrap_or_else(|| match plan[rsc].blocked {
-                true => format!("repair {name}, then run 'crm resource cleanup {name}'"),
-                false => format!("check the constraints of {name}"),
-            }),
-        );
+        let remedy = report.remedy.unwrap_or_else(|| match plan[rsc].blocked {
+            true => {
+                Step::repair(format!("crm resource cleanup {name}")).after(format!("repair {name}"))
+            }
+            false => Step::manual(format!("check the constraints of {name}")),
+        });
+        return Cause::with_step(reason, remedy);
     }
     let mut reasons = Reasons::default();
     for obstacle in &report.obstacles {
@@ -155,7 +155,7 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
                     plan[plan.top_of(rsc)].xml_id,
                     obstacle.node
                 );
-                reasons.add(subject, &obstacle.node, reason.into(), Some(remedy));
+                reasons.add(subject, &obstacle.node, reason.into(), Some(Step::manual(remedy)));
                 continue;
             }
             let mut reason = summary(&obstacle.because);
@@ -173,14 +173,47 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
     }
 }
 
-/// The command that removes a constraint which `move`, `ban` or DRBD has left behind.
-fn leftover(plan: &Plan, origin: Option<&Origin>) -> Option<String> {
+fn manage(resource: &str) -> Step {
+    Step::repair(format!("crm resource manage {resource}")).after("end any maintenance of it")
+}
+
+/// The resource that is being moved to a node on which a primitive has failed, and the step that ends that move. A cleanup
+/// alone would repeat it.
+pub fn undo_move(plan: &Plan, failed: RscIx, node: NodeIx) -> Option<(String, Step)> {
+    let service = plan.top_of(failed);
+    let is_tied = |moved: RscIx| {
+        let mut mandatory =
+            plan.colocations.iter().filter(|colocation| colocation.score >= Score::INFINITY);
+        moved == service
+            || mandatory.any(|colocation| {
+                let pair = [colocation.dependent, colocation.primary].map(|rsc| plan.top_of(rsc));
+                pair.contains(&moved) && pair.contains(&service)
+            })
+    };
+
+    let mut moves = plan.locations.iter().filter(|location| location.id.starts_with(MOVE_PREFIX));
+    let request = moves.find(|location| {
+        location.nodes.iter().any(|&(target, _)| target == node)
+            && is_tied(plan.top_of(location.rsc))
+    })?;
+
+    let moved = plan[request.rsc].xml_id.to_string();
+    let purpose = format!("ends the move to {}, which a cleanup would repeat", plan[node].name);
+    let clear = Step::repair(format!("crm resource clear {moved}")).which(purpose);
+    Some((moved, clear))
+}
+
+/// The step that removes a constraint which `move`, `ban` or DRBD has left behind.
+fn leftover(plan: &Plan, origin: Option<&Origin>) -> Option<Step> {
     let Origin::Cib { id } = origin? else { return None };
     let location = plan.locations.iter().find(|location| location.id == *id)?;
     if id.starts_with(crm_core::model::ownership::DRBD_CONSTRAINT) {
-        return Some("let DRBD resynchronize with the node that has the newer data, after any repair that the status names; the constraint then ends by itself, and otherwise the command repair split-brain removes it".into());
+        return Some(Step::manual(
+            "let DRBD resynchronize with the node that has the newer data, after any repair that the status names; the constraint then ends by itself, and otherwise the command repair split-brain removes it",
+        ));
     }
-    id.starts_with("cli-").then(|| format!("crm resource clear {}", plan[location.rsc].xml_id))
+    id.starts_with("cli-")
+        .then(|| Step::repair(format!("crm resource clear {}", plan[location.rsc].xml_id)))
 }
 
 /// The node attribute that a location rule tests. Such a rule usually reports a fault, and must stay.
@@ -188,20 +221,27 @@ fn tested_attribute<'a>(plan: &'a Plan, rule: &str) -> Option<&'a str> {
     plan.locations.iter().find(|location| &*location.id == rule)?.attribute.as_deref()
 }
 
-fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, obstacle: &Obstacle) -> Option<String> {
+fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, obstacle: &Obstacle) -> Option<Step> {
     let (name, host) = (&plan[rsc].xml_id, &plan[node].name);
     let specific = match ban(plan, rsc, node) {
         Some(Scored::FailureThreshold) if plan[rsc].failed || is_injected(plan, obstacle) => {
-            Some(format!("let {name} run on another node, or raise its migration-threshold"))
+            Some(Step::manual(format!(
+                "let {name} run on another node, or raise its migration-threshold"
+            )))
         }
-        Some(Scored::FailureThreshold) => Some(format!("crm resource cleanup {name} {host}")),
+        Some(Scored::FailureThreshold) => {
+            let cleanup = || Step::repair(format!("crm resource cleanup {name} {host}"));
+            Some(undo_move(plan, rsc, node).map_or_else(cleanup, |(_, clear)| clear))
+        }
         Some(Scored::Capacity) => {
-            Some("add capacity, or reduce the utilization of resources".into())
+            Some(Step::manual("add capacity, or reduce the utilization of resources"))
         }
-        _ if plan[node].standby_on_fail => Some("crm resource cleanup".into()),
-        _ if plan[node].standby && !plan[node].pending => Some(format!("crm node online {host}")),
+        _ if plan[node].standby_on_fail => Some(Step::repair("crm resource cleanup")),
+        _ if plan[node].standby && !plan[node].pending => {
+            Some(Step::repair(format!("crm node online {host}")))
+        }
         Some(Scored::Location(_)) => leftover(plan, obstacle.because.first()?.origin.as_ref()),
-        _ if plan[node].maintenance => Some(format!("crm node ready {host}")),
+        _ if plan[node].maintenance => Some(Step::repair(format!("crm node ready {host}"))),
         _ => None,
     };
     specific.or_else(|| obstacle.remedy.clone())
@@ -230,11 +270,10 @@ fn unpromoted(plan: &Plan, placed: &[RscIx]) -> Cause {
         if plan[node].maintenance || !plan[leaf].managed {
             let host = &plan[node].name;
             let (reason, remedy) = match plan[node].maintenance {
-                true => ("the node is in maintenance", format!("crm node ready {host}")),
-                false => (
-                    "it is unmanaged",
-                    format!("crm resource manage {name}, or end its maintenance"),
-                ),
+                true => {
+                    ("the node is in maintenance", Step::repair(format!("crm node ready {host}")))
+                }
+                false => ("it is unmanaged", manage(name)),
             };
             reasons.add(format!("{name} cannot be promoted"), host, reason.into(), Some(remedy));
             continue;
@@ -246,7 +285,7 @@ fn unpromoted(plan: &Plan, placed: &[RscIx]) -> Cause {
         let source = &lowest.source;
         let is_refusal = source.origin == AGENTS_SCORE && lowest.score < Score::ZERO;
         let reason = if is_refusal { "its agent does not allow that" } else { &source.text };
-        let remedy = leftover(plan, Some(&source.origin)).unwrap_or_else(|| match &source.origin {
+        let work = match &source.origin {
             Origin::Cib { id } => match tested_attribute(plan, id) {
                 Some(attribute) => {
                     format!("'{id}' tests the node attribute {attribute}; repair what sets it")
@@ -256,7 +295,8 @@ fn unpromoted(plan: &Plan, placed: &[RscIx]) -> Cause {
             _ => format!(
                 "check the replication of {name}: its agent allows promotion only with current data"
             ),
-        });
+        };
+        let remedy = leftover(plan, Some(&source.origin)).unwrap_or_else(|| Step::manual(work));
         reasons.add(
             format!("{name} cannot be promoted"),
             &plan[node].name,
@@ -274,18 +314,18 @@ fn unpromoted(plan: &Plan, placed: &[RscIx]) -> Cause {
 #[derive(Default)]
 struct Reasons {
     groups: Vec<(String, Vec<String>, String)>,
-    remedies: Vec<String>,
+    remedies: Vec<Step>,
 }
 
 impl Reasons {
-    fn add(&mut self, subject: String, node: &str, reason: String, remedy: Option<String>) {
+    fn add(&mut self, subject: String, node: &str, reason: String, remedy: Option<Step>) {
         match self.groups.iter_mut().find(|(_, _, own)| *own == reason) {
             Some((_, nodes, _)) if nodes.iter().any(|own| own == node) => {}
             Some((_, nodes, _)) => nodes.push(node.into()),
             None => self.groups.push((subject, vec![node.into()], reason)),
         }
         let is_new =
-            |remedy: &String| !self.remedies.contains(remedy) && self.remedies.len() < REASONS;
+            |remedy: &Step| !self.remedies.contains(remedy) && self.remedies.len() < REASONS;
         self.remedies.extend(remedy.filter(is_new));
     }
 

@@ -1,5 +1,6 @@
 //! What the members have found wrong with nodes, copies of data and fence devices.
 
+use crm_core::scalar::step::Step;
 use crm_drbd::Currency;
 
 /// A copy of a DRBD resource that lacks data, according to the members' reports.
@@ -23,7 +24,7 @@ pub struct Obstacle {
     /// A clause that names both.
     pub reason: String,
     /// What to do.
-    pub remedy: String,
+    pub remedy: Step,
     /// A start there is known to fail, as when the server rejects its configuration.
     pub is_conclusive: bool,
 }
@@ -47,7 +48,7 @@ pub struct Unfit {
     /// A clause that names the node.
     pub reason: String,
     /// What to do.
-    pub remedy: String,
+    pub remedy: Step,
 }
 
 /// A fence device that has failed a test.

@@ -48,6 +48,19 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// The nodes and resources that it names.
+    pub fn objects(&self) -> Vec<&String> {
+        match self {
+            Fault::Node { node } => vec![node],
+            Fault::FenceDevice { resource } => vec![resource],
+            Fault::Partition { nodes } => nodes.iter().collect(),
+            Fault::Resource { resource, node } | Fault::Restart { resource, node } => {
+                vec![resource, node]
+            }
+            Fault::Witness | Fault::Quorum => Vec::new(),
+        }
+    }
+
     /// Whether both together are more than one of them alone.
     pub(crate) fn combines_with(&self, other: &Fault) -> bool {
         match (self, other) {

@@ -7,6 +7,7 @@ use crm_core::agents::{self, Facts};
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::{Cluster, Role};
 use crm_lrm::stonith::{HostCheck, host_check, is_static_host, listed, word};
 use crm_messaging::group::NodeId;
@@ -174,12 +175,14 @@ impl Fencing {
         device: &Device,
         ids: &[NodeId],
         request: &Request<'_>,
-    ) -> Option<(String, String)> {
+    ) -> Option<(String, Step)> {
         let (Device { id, kind, .. }, target) = (device, request.target);
         if let Some(text) = shortcoming(kind, request.members.contains(target)) {
             return Some((
                 format!("{target} cannot be fenced: {id} ({kind}) {text}"),
-                format!("add a device that can power {target} off (IPMI, a power switch), or sbd"),
+                Step::manual(format!(
+                    "add a device that can power {target} off (IPMI, a power switch), or sbd"
+                )),
             ));
         }
         if let Some((node, other)) = self.confused_with(device, target) {
@@ -189,7 +192,9 @@ impl Fencing {
             };
             return Some((
                 format!("{target} cannot be fenced reliably: {mistake}"),
-                "give each node a device with the address of its own management controller".into(),
+                Step::manual(
+                    "give each node a device with the address of its own management controller",
+                ),
             ));
         }
         let executors = device.executors.iter().filter(|node| ids.contains(node));
@@ -208,20 +213,20 @@ impl Fencing {
                     list(&names),
                     test.reason
                 ),
-                format!("repair {id}, then run 'crm cluster fence-test'"),
+                Step::repair("crm cluster fence-test").after(format!("repair {id}")),
             ));
         }
         let failed = self.failed.get(id)?;
         names.iter().all(|name| failed.contains(name.as_str())).then(|| {
             (
                 format!("{target} cannot be fenced: {id} has failed on {}", list(&names)),
-                format!("repair {id}; the cluster then starts it again by itself"),
+                Step::manual(format!("repair {id}; the cluster then starts it again by itself")),
             )
         })
     }
 
     /// Why none of the `others` may run a device against the target, and the remedy.
-    fn why_stranded(&self, id: &str, target: &str, others: &[&Name]) -> (String, String) {
+    fn why_stranded(&self, id: &str, target: &str, others: &[&Name]) -> (String, Step) {
         let keeps_it_away = |obstacle: &&Obstacle| {
             obstacle.resource == id && others.iter().any(|node| ***node == *obstacle.node)
         };
@@ -233,7 +238,7 @@ impl Fencing {
         let remedy = format!(
             "change the location constraints of {id}, so that a node other than {target} may run it"
         );
-        (reason, remedy)
+        (reason, Step::manual(remedy))
     }
 
     /// Another node whose device controls the same machine as this one.
@@ -325,9 +330,9 @@ impl Fencing {
             } else if let Some(Device { id, .. }) = level.iter().find(is_broken) {
                 elapsed = elapsed.saturating_add(time);
                 cause.reasons.push(format!("{target} cannot be fenced without {id}"));
-                cause.remedies.push(
-                    "add a second fence device or sbd as a fallback (fencing_topology)".into(),
-                );
+                cause.remedies.push(Step::manual(
+                    "add a second fence device or sbd as a fallback (fencing_topology)",
+                ));
             } else {
                 return Ok(self.success(level, target, elapsed, time));
             }
@@ -352,7 +357,7 @@ impl Fencing {
                 cause
                     .reasons
                     .push(format!("{target} cannot be fenced: {id} is stopped (target-role)"));
-                cause.remedies.push(format!("crm resource start {id}"));
+                cause.remedies.push(Step::repair(format!("crm resource start {id}")));
             }
         }
         cause.remedies.dedup();

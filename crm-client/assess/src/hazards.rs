@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::model::properties::Properties;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::{QuorumPolicy, Role, RscIx};
 
 use crate::baseline::Baseline;
@@ -12,6 +13,8 @@ use crate::scenario::{Damage, Side};
 use crate::services::{Change, Event};
 use crate::words::{list, seconds};
 use crate::{Ms, Name};
+
+const REQUIRE_QUORUM: &str = "crm configure property no-quorum-policy=stop";
 
 /// A danger that the final placement of a scenario does not show.
 pub struct Hazard {
@@ -168,9 +171,9 @@ impl Baseline {
         let returned = returned.max_by_key(BTreeSet::len).filter(|nodes| !nodes.is_empty())?;
         let has_quorum = self.partition(damage, &returned).has_quorum;
         let (setting, remedy) = if self.cluster.options.quorum_policy == QuorumPolicy::Ignore {
-            ("no-quorum-policy=ignore", "crm configure property no-quorum-policy=stop")
+            ("no-quorum-policy=ignore", Step::repair(REQUIRE_QUORUM))
         } else if has_quorum && self.settings.conf.as_ref().is_some_and(|conf| conf.starts_alone) {
-            ("wait_for_all: 0", "remove 'wait_for_all: 0' from cluster.conf")
+            ("wait_for_all: 0", Step::manual("remove 'wait_for_all: 0' from cluster.conf"))
         } else {
             return None;
         };
@@ -188,7 +191,7 @@ impl Baseline {
         };
         let reason =
             format!("with {setting}, {} acts alone after its reboot, and {deed}", list(&returned));
-        let remedies = vec![remedy.into(), "or keep fenced nodes off: stonith-action=off".into()];
+        let remedies = vec![remedy, Step::manual("or keep fenced nodes off: stonith-action=off")];
         Some(Hazard { verdict, cause: Cause { reasons: vec![reason], remedies }, services: None })
     }
 
@@ -211,6 +214,7 @@ impl Baseline {
     fn why_race(&self) -> Cause {
         let cluster = &self.cluster;
         let has_idle_delay = cluster.options.priority_fencing_delay > 0;
+        let reason = "both sides fence each other at the same time, and both can lose";
         let remedy = match self.rules.voting.is_two_node() {
             true if self.rules.fencing.has_base_delay() => {
                 "remove pcmk_delay_base from the device for one node, or add a witness (quorum device)"
@@ -220,8 +224,8 @@ impl Baseline {
                  delay cancels it: set the meta attribute priority on a resource, or pcmk_delay_max=10s on all fence devices"
             }
             true => "set pcmk_delay_max=10s on the fence devices, or add a witness (quorum device)",
-            false => "crm configure property no-quorum-policy=stop",
+            false => return Cause::with_step(reason, Step::repair(REQUIRE_QUORUM)),
         };
-        Cause::new("both sides fence each other at the same time, and both can lose", remedy)
+        Cause::new(reason, remedy)
     }
 }

@@ -37,7 +37,7 @@ mod timeline;
 mod words;
 
 pub use baseline::{Baseline, monitor_interval};
-pub use cause::explain;
+pub use cause::{explain, undo_move};
 pub use crm_rules::fencing::{delay, topology};
 pub use crm_rules::plan::{Busy, Rule, Situation, avoided};
 pub use defects::{FailedTest, LossyInstance, Obstacle, StaleCopy, Unfit};

@@ -5,6 +5,7 @@
 use crm_core::Score;
 use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::{Cluster, Node, Role, RscIx, View as _};
 use crm_core::scheduler::{self, Constraints, Input};
 use crm_drbd::Currency;
@@ -192,11 +193,16 @@ fn stale_copies(cluster: &Cluster, top: RscIx, reported: &[StaleCopy]) -> Vec<(O
             None if !has_low_score(host) => return None,
             Some(Currency::Differs) => (
                 format!("the copy of {name} on {node} differs from the primary's"),
-                format!("crm repair rebuild {name} {node}"),
+                Step::destructive(
+                    format!("crm repair rebuild {name} {node}"),
+                    "if the primary has the correct data",
+                ),
             ),
             _ => (
                 format!("{id} has no up-to-date copy of the data on {node}"),
-                format!("let DRBD resynchronize {node}, after any repair that the status names"),
+                Step::manual(format!(
+                    "let DRBD resynchronize {node}, after any repair that the status names"
+                )),
             ),
         };
 

@@ -3,6 +3,7 @@
 use std::cell::LazyCell;
 use std::cmp::Reverse;
 
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::input::op_config;
 use crm_core::scheduler::model::{NodeKind, OnFail, QuorumPolicy, Requires, Role, RscIx, Task};
 use crm_core::scheduler::{self, Input, Plan};
@@ -149,7 +150,8 @@ impl Baseline {
                 _ => ("", " 10s"),
             };
             let reason = format!("{name} has no monitor{what}, so its failure is not detected");
-            return Some(Cause::new(reason, format!("crm configure monitor {name}{arguments}")));
+            let remedy = Step::repair(format!("crm configure monitor {name}{arguments}"));
+            return Some(Cause::with_step(reason, remedy));
         };
         let policy = match op_config(&self.cluster, failure.rsc, &Task::Monitor, interval).on_fail {
             OnFail::Ignore => "ignore",
@@ -220,12 +222,13 @@ impl Baseline {
                 true => {
                     let members = sides.first().map_or(largest, |side| &side.partition.members);
                     if damage.has_witness && !self.reach_witness(members) {
-                        let nodes = list(members);
-                        return Cause::new(
-                            format!("no quorum: {nodes} cannot reach the witness"),
-                            format!(
-                                "repair that; 'crm corosync status qdevice' on {nodes} shows the reason"
-                            ),
+                        let reason =
+                            format!("no quorum: {} cannot reach the witness", list(members));
+                        let status =
+                            Step::inspect("crm corosync status qdevice", "shows what to repair");
+                        return Cause::with_step(
+                            reason,
+                            status.on_each(members.iter().map(|node| &**node)),
                         );
                     }
                     self.rules.voting.shortfall(members, damage.has_witness, &self.offline())

@@ -226,7 +226,7 @@ fn change_members(cib: &mut Element, question: &Question) -> Result<bool, Error>
 }
 
 fn sentence(cause: &Cause) -> String {
-    format!("{} ({}).", cause.reasons.join("; "), cause.remedies.join("; "))
+    format!("{} ({}).", cause.reasons.join("; "), cause.help())
 }
 
 fn notes(recovery: &Recovery) -> Vec<String> {
@@ -254,7 +254,11 @@ fn after_faults(cib: &Element, settings: &Settings, asked: &[Fault]) -> Result<P
     let scenario =
         baseline.judge(&faults, &damage, &mut sides, &|impact| !impact.verdict.survives());
     // Unlike an assessment, the answer to a question also counts what the loss of quorum stops.
-    let casualties = findings(&[Scenario { faults: Vec::new(), ..scenario }]);
+    let mut casualties = findings(&[Scenario { faults: Vec::new(), ..scenario }]);
+    for finding in &mut casualties {
+        finding.faults = vec![faults.clone()];
+    }
+
     let side = sides.into_iter().next();
     let events = side.iter().flat_map(|side| &side.recovery.timeline.events);
     let started: BTreeSet<_> =

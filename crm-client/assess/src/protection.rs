@@ -16,6 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::{Cluster, View as _};
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +39,7 @@ pub struct Exposure {
     /// Why, in one clause each.
     pub reasons: Vec<String>,
     /// What to do.
-    pub remedies: Vec<String>,
+    pub steps: Vec<Step>,
     /// It follows from the configuration or a hold, and not from a failure.
     pub is_chosen: bool,
 }
@@ -124,7 +125,7 @@ fn exposures(findings: &[Finding], actual: &Baseline, intact: &Intact) -> Vec<Ex
                 services,
                 failures: finding.failures.clone(),
                 reasons: finding.cause.reasons.clone(),
-                remedies: finding.cause.remedies.clone(),
+                steps: finding.cause.remedies.clone(),
                 is_chosen,
             });
         }

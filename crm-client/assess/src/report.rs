@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crm_core::scalar::step::{self, Step};
+
 use crate::fault::Fault;
 
 /// What a failure does to a service, from the mildest to the worst.
@@ -39,12 +41,28 @@ pub struct Cause {
     /// One clause each.
     pub reasons: Vec<String>,
     /// Changes that remove a reason.
-    pub remedies: Vec<String>,
+    #[serde(serialize_with = "rendered")]
+    #[schemars(with = "Vec<String>")]
+    pub remedies: Vec<Step>,
+}
+
+fn rendered<S: serde::Serializer>(remedies: &[Step], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(remedies.iter().map(Step::to_string))
 }
 
 impl Cause {
-    pub(crate) fn new(reason: impl Into<String>, remedy: impl Into<String>) -> Cause {
-        Cause { reasons: vec![reason.into()], remedies: vec![remedy.into()] }
+    /// A cause whose remedy is work without a command.
+    pub(crate) fn new(reason: impl Into<String>, work: impl Into<String>) -> Cause {
+        Cause::with_step(reason, Step::manual(work))
+    }
+
+    pub(crate) fn with_step(reason: impl Into<String>, remedy: Step) -> Cause {
+        Cause { reasons: vec![reason.into()], remedies: vec![remedy] }
+    }
+
+    /// The remedies in one line.
+    pub fn help(&self) -> String {
+        step::help(&self.remedies)
     }
 }
 
@@ -97,6 +115,9 @@ pub struct Finding {
     pub depth: usize,
     /// Each of these has that effect.
     pub failures: Vec<String>,
+    /// The faults of each of the `failures`.
+    #[serde(skip)]
+    pub faults: Vec<Vec<Fault>>,
     /// The services.
     pub services: Vec<String>,
     /// What happens to them.

@@ -254,12 +254,14 @@ pub(crate) fn findings(scenarios: &[Scenario]) -> Vec<Finding> {
                 all.push(Finding {
                     depth,
                     failures: Vec::new(),
+                    faults: Vec::new(),
                     services,
                     verdict,
                     cause: cause.clone(),
                 });
             }
             all[at].failures.push(scenario.failure.clone());
+            all[at].faults.push(scenario.faults.clone());
         }
     }
     all.sort_by_key(|finding| (finding.depth, Reverse((finding.verdict, finding.services.len()))));

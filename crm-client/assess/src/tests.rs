@@ -4,6 +4,7 @@ mod all_clear;
 mod questions;
 
 use crm_core::cib::{Element, parse};
+use crm_core::scalar::step::Step;
 use crm_messaging::config::{ClusterConf, EngineKind};
 
 use crate::*;
@@ -127,12 +128,7 @@ impl Layout {
 #[track_caller]
 fn finds(report: &Report, wanted: &[&str]) {
     let line = |f: &Finding| {
-        format!(
-            "{} | {} | {}",
-            headline(f),
-            f.cause.reasons.join("; "),
-            f.cause.remedies.join("; ")
-        )
+        format!("{} | {} | {}", headline(f), f.cause.reasons.join("; "), f.cause.help())
     };
     let found: Vec<String> = report.findings.iter().map(line).collect();
     let fits = |(line, pattern): (&String, &&str)| {
@@ -330,7 +326,7 @@ fn a_missing_fence_agent_is_not_blamed_on_constraints() {
         resource: "power".into(),
         node: "n2".into(),
         reason: "n2 lacks fence_x".into(),
-        remedy: "install it on n2".into(),
+        remedy: Step::manual("install it on n2"),
         is_conclusive: true,
     };
     let settings = Settings { obstacles: vec![missing], ..layout.settings() };
@@ -338,7 +334,7 @@ fn a_missing_fence_agent_is_not_blamed_on_constraints() {
     let baseline = Baseline::new(&layout.cib(), &settings).unwrap();
     let cause = baseline.why_unfenceable(&"n1".into(), &[]).unwrap();
     assert_eq!(cause.reasons, ["n1 cannot be fenced: n2 lacks fence_x"]);
-    assert_eq!(cause.remedies, ["install it on n2"]);
+    assert_eq!(cause.help(), "install it on n2");
 }
 
 #[test]
@@ -541,7 +537,7 @@ fn maintenance_and_unmanaged_resources_are_named() {
     let has = |cib: &Element, failure: &str, service: &str, remedy: &str| {
         let report = layout.assess(cib, false);
         let cause = &impact(&report, failure, service).cause;
-        assert!(cause.remedies[0].starts_with(remedy), "{failure}: {cause:?}");
+        assert!(cause.remedies[0].to_string().contains(remedy), "{failure}: {cause:?}");
     };
     let mut cib = layout.cib();
     let maintenance = pairs("instance_attributes", "n2", &[("maintenance", "true")]);

@@ -14,6 +14,7 @@ use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::model::properties::{find, name::FENCING_TIMEOUT, newer_name};
 use crm_core::scalar::milliseconds;
+use crm_core::scalar::step::{self, Step};
 
 use crate::agents::{Agents, Metadata};
 use crate::check::spelling;
@@ -35,11 +36,27 @@ pub struct Finding {
     /// What is wrong.
     pub text: String,
     /// What to do.
-    pub help: String,
+    pub steps: Vec<Step>,
 }
 
-fn finding(rule: Rule, object: &str, text: impl Into<String>, help: impl Into<String>) -> Finding {
-    Finding { rule, object: object.to_string(), text: text.into(), help: help.into() }
+impl Finding {
+    /// The steps in one line.
+    pub fn help(&self) -> String {
+        step::help(&self.steps)
+    }
+}
+
+fn finding(
+    rule: Rule,
+    object: &str,
+    text: impl Into<String>,
+    steps: impl Into<Vec<Step>>,
+) -> Finding {
+    Finding { rule, object: object.to_string(), text: text.into(), steps: steps.into() }
+}
+
+fn edit(id: &str, purpose: &str) -> Step {
+    Step::repair(format!("crm configure edit {id}")).which(purpose)
 }
 
 /// Looks for all of them.
@@ -65,12 +82,7 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
                 promotable(configuration, &object, &mut out);
                 out.extend(clones::misplaced_options(&object));
             }
-            Kind::Location if object.id.starts_with("cli-") => out.push(finding(
-                Rule::LeftoverBan,
-                object.id,
-                "a constraint left by 'resource move' or 'ban' is still in force",
-                "'resource clear' removes it",
-            )),
+            Kind::Location if object.id.starts_with("cli-") => out.push(leftover_ban(&object)),
             Kind::Order => {
                 connections(configuration, &object, references(object.element), &mut out);
             }
@@ -115,6 +127,15 @@ pub fn new_short_stops(
     out
 }
 
+fn leftover_ban(constraint: &Object<'_>) -> Finding {
+    let text = "a constraint left by 'resource move' or 'ban' is still in force";
+    let command = match constraint.element.attr("rsc") {
+        Some(resource) => format!("crm resource clear {resource}"),
+        None => format!("crm configure delete {}", constraint.id),
+    };
+    finding(Rule::LeftoverBan, constraint.id, text, [Step::repair(command).which("removes it")])
+}
+
 /// What a commit reports once, and is then easily forgotten.
 fn misspellings(object: &Object<'_>, out: &mut Vec<Finding>) {
     let checks = [
@@ -126,15 +147,20 @@ fn misspellings(object: &Object<'_>, out: &mut Vec<Finding>) {
     ];
     for found in checks.iter().flat_map(|check| check(object)) {
         let text = found.text.strip_prefix(&format!("{}: ", object.id)).unwrap_or(&found.text);
-        let help = found.help.unwrap_or_else(|| "correct it with 'configure edit'".into());
-        out.push(finding(Rule::Misspelled, object.id, text, help));
+        let step = found.help.map_or_else(|| edit(object.id, "lets you correct it"), Step::remark);
+        out.push(finding(Rule::Misspelled, object.id, text, [step]));
     }
 }
 
 fn obsolete_properties(set: &Object<'_>, out: &mut Vec<Finding>) {
     for (name, today) in legacy::replaced_properties(set.element) {
         let text = format!("{name} has no effect: {today}");
-        out.push(finding(Rule::ObsoleteProperty, set.id, text, "replace it with 'configure edit'"));
+        out.push(finding(
+            Rule::ObsoleteProperty,
+            set.id,
+            text,
+            [edit(set.id, "lets you replace it")],
+        ));
     }
 }
 
@@ -156,8 +182,8 @@ fn unknown_nodes(configuration: &Configuration, object: &Object<'_>, out: &mut V
         |name: &&str| has_members && !nodes.iter().any(|n| n.eq_ignore_ascii_case(name));
     for name in named.filter(is_unknown).collect::<BTreeSet<_>>() {
         let text = format!("it names the node {name}, which is not in the cluster");
-        let help = "correct the name with 'configure edit', or remove it with 'configure delete'";
-        out.push(finding(Rule::UnknownNode, object.id, text, help));
+        let step = edit(object.id, "lets you correct the name, or remove it");
+        out.push(finding(Rule::UnknownNode, object.id, text, [step]));
     }
 }
 
@@ -176,7 +202,7 @@ fn connections<'a>(
 ) {
     for name in configuration.remote_connections(names) {
         let text = format!("{name} {REMOTE_DEPENDS}");
-        out.push(finding(Rule::RemoteConnection, object.id, text, REMOTE_HELP));
+        out.push(finding(Rule::RemoteConnection, object.id, text, [Step::manual(REMOTE_HELP)]));
     }
 }
 
@@ -191,14 +217,14 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
             Rule::NoFencing,
             "property stonith-enabled",
             "fencing is disabled: a node that hangs may keep writing while its resources start elsewhere",
-            "define a fencing device and set stonith-enabled=true",
+            [Step::repair("crm configure property stonith-enabled=true").after("define a fence device")],
         ));
     } else if !objects.iter().any(|o| o.kind == Kind::Primitive && device(o)) {
         out.push(finding(
             Rule::NoFencing,
             "property stonith-enabled",
             "fencing is enabled, and there is no device",
-            "define one: primitive NAME stonith:...",
+            [Step::repair("crm script run fencing").which("defines one")],
         ));
     }
     if properties.ignores_quorum() {
@@ -206,7 +232,7 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
             Rule::QuorumIgnored,
             "property no-quorum-policy",
             "a partition without quorum keeps running; in a split brain both sides may run every resource",
-            "use 'stop', and two_node in cluster.conf for a cluster of two",
+            [Step::manual("use 'stop', and two_node in cluster.conf for a cluster of two")],
         ));
     }
     if properties.is_in_maintenance() {
@@ -214,7 +240,7 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
             Rule::Maintenance,
             "property maintenance-mode",
             "the whole cluster is in maintenance",
-            "'maintenance off' ends it",
+            [Step::repair("crm maintenance off").which("ends it")],
         ));
     }
 }
@@ -233,7 +259,7 @@ fn monitors(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fi
             Rule::NoMonitor,
             object.id,
             "it has no monitor, so a failure is not noticed",
-            "add: op monitor interval=10s timeout=20s",
+            [Step::manual("add: op monitor interval=10s timeout=20s")],
         ));
     }
     for (at, op) in all.iter().enumerate() {
@@ -243,7 +269,7 @@ fn monitors(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fi
                 Rule::SameInterval,
                 object.id,
                 format!("two monitors have the interval {}", op.attr("interval").unwrap_or("0")),
-                "operations are identified by their interval, regardless of role; use different intervals",
+                [Step::manual("operations are identified by their interval, regardless of role; use different intervals")],
             ));
         }
     }
@@ -291,11 +317,9 @@ fn timeouts(
                 let text = format!(
                     "a {name} may take {own}, and the agent advises {advised}; {consequence}"
                 );
-                let help = format!(
-                    "'configure default-timeouts {}' sets the timeouts that the agent recommends",
-                    object.id
-                );
-                out.push(finding(rule, object.id, text, help));
+                let step = Step::repair(format!("crm configure default-timeouts {}", object.id))
+                    .which("sets the timeouts that the agent recommends");
+                out.push(finding(rule, object.id, text, [step]));
             }
         }
     }
@@ -318,10 +342,10 @@ fn enabled_unit(
     let text = format!(
         "{name} is enabled on this node: systemd starts it at boot, although the cluster manages it"
     );
-    let first = crate::units::before_disabling(object.id, &unit, &settings.id);
-    let help =
-        format!("{first}run 'systemctl disable {name}'; 'crm cluster health' checks every node");
-    Some(finding(Rule::UnitEnabled, object.id, text, help))
+    let mut steps = Vec::from_iter(crate::units::before_disabling(object.id, &unit, &settings.id));
+    steps.push(Step::repair(format!("systemctl disable {name}")));
+    steps.push(Step::inspect("crm cluster health", "checks every node"));
+    Some(finding(Rule::UnitEnabled, object.id, text, steps))
 }
 
 /// A device that may need longer than it is given is cut off, and the fencing has failed.
@@ -361,7 +385,7 @@ fn fencing(
                 "the device may need {} s to {action} a node, and {from} gives it {given}: the fencing times out, and the node stays unclean",
                 needed / 1000
             ),
-            "raise stonith-timeout, or the pcmk_..._timeout of the device",
+            [Step::manual("raise stonith-timeout, or the pcmk_..._timeout of the device")],
         ));
     }
 }
@@ -415,7 +439,7 @@ fn director(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fi
                  is a real server, too, answers ARP for it",
                 director.id
             ),
-            "set lvs_support=true, and on real servers the sysctls arp_ignore=1 and arp_announce=2",
+            [Step::manual("set lvs_support=true, and on real servers the sysctls arp_ignore=1 and arp_announce=2")],
         ));
     }
 }
@@ -428,13 +452,15 @@ fn leftovers(object: &Object<'_>, out: &mut Vec<Finding>) {
                 Rule::Unmanaged,
                 object.id,
                 "the cluster leaves it alone (is-managed=false)",
-                "'resource manage' resumes management",
+                [Step::repair(format!("crm resource manage {}", object.id))
+                    .which("resumes management")],
             )),
             (Some("maintenance"), Some(true)) => out.push(finding(
                 Rule::Unmanaged,
                 object.id,
                 "it is in maintenance",
-                "'resource maintenance RSC off' ends that",
+                [Step::repair(format!("crm resource maintenance {} off", object.id))
+                    .which("ends that")],
             )),
             _ => {}
         }
@@ -460,7 +486,7 @@ fn promotable(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<
                 Rule::NoPromotedMonitor,
                 member.id().unwrap_or_default(),
                 "the promoted instance is not monitored: a monitor without a role watches only the others",
-                "add: op monitor role=Promoted interval=9s",
+                [Step::manual("add: op monitor role=Promoted interval=9s")],
             ));
         }
         if Facts::of_element(&resolved).manages == Manages::Drbd
@@ -470,7 +496,7 @@ fn promotable(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<
                 Rule::DrbdNotify,
                 object.id,
                 "DRBD needs notify=true",
-                "add: meta notify=true",
+                [Step::manual("add: meta notify=true")],
             ));
         }
     }
@@ -487,7 +513,7 @@ fn grouped(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fin
                     "{id} is inside {}; the constraint affects all of that",
                     parent.id().unwrap_or_default()
                 ),
-                "name the container in the constraint",
+                [Step::manual("name the container in the constraint")],
             ));
         }
     }
@@ -511,8 +537,25 @@ mod tests {
         c
     }
 
+    /// The shell's table takes any arguments for these commands, so they are checked with the language's parser.
+    pub(super) fn parse_statements(findings: &[Finding]) {
+        let commands = findings
+            .iter()
+            .flat_map(|found| &found.steps)
+            .filter_map(|step| step.command.as_deref());
+        let statements = commands.filter_map(|command| command.strip_prefix("crm configure "));
+
+        for statement in statements {
+            let keyword = statement.split(' ').next().unwrap();
+            if !["edit", "delete", "default-timeouts"].contains(&keyword) {
+                configuration(statement);
+            }
+        }
+    }
+
     fn rules(text: &str) -> Vec<&'static str> {
         let all = check(&configuration(text), &mut Installed::new(&[]));
+        parse_statements(&all);
         all.into_iter().map(|f| f.rule.as_str()).collect()
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crm_core::cib::Element;
+use crm_core::scalar::step::Step;
 use crm_lrm::Catalog;
 use crm_lrm::agents::Interface;
 use crm_lrm::operation::AgentName;
@@ -45,17 +46,19 @@ impl Unit {
     }
 }
 
-/// What to do before a unit is disabled, as the beginning of a sentence. It is empty unless `resource` names the unit
+/// What to do before a unit is disabled. There is nothing unless `resource` names the unit
 /// `id` by an alias, which `systemctl disable` removes if the unit's `[Install]` section has created it.
-pub fn before_disabling(resource: &str, unit: &Unit, id: &str) -> String {
+pub fn before_disabling(resource: &str, unit: &Unit, id: &str) -> Option<Step> {
     if unit.is_script || id.is_empty() || unit.name == id {
-        return String::new();
+        return None;
     }
+
     let kind = id.strip_suffix(".service").unwrap_or(id);
-    format!(
-        "disabling can remove the alias {}, so first change {resource} to systemd:{kind} with 'crm configure edit {resource}'; then ",
+    let purpose = format!(
+        "lets you first change {resource} to systemd:{kind}, because disabling can remove the alias {}",
         unit.name
-    )
+    );
+    Some(Step::repair(format!("crm configure edit {resource}")).which(purpose))
 }
 
 /// The settings of a unit on this node; none if it is not installed, or systemd does not answer.

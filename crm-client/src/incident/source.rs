@@ -191,8 +191,9 @@ fn to_do(incident: &Incident, problems: &[Problem]) -> Vec<String> {
     };
     let line = |problem: &Problem| {
         // The reader has followed that advice already.
-        let steps = problem.help.split("; ").filter(|it| !it.contains("'crm incident"));
-        match steps.collect::<Vec<_>>().join("; ") {
+        let followed = problem.subject.as_deref().map(|name| problems::steps::incident(base(name)));
+        let steps = problem.steps.iter().filter(|step| Some(*step) != followed.as_ref());
+        match crm_core::scalar::step::help(steps) {
             help if help.is_empty() => problem.text.clone(),
             help => format!("{}: {help}", problem.text),
         }

@@ -276,7 +276,10 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
     resources.retain(|row| assessment.filter.shows(&row.name));
     let is_probing = problems.iter().any(|problem| problem.code == Code::ResourceProbing);
     let mut plan = plan(cluster, &schedule.graph, is_probing);
-    plan.steps.retain(|step| assessment.filter.shows_text(&step.text));
+    plan.steps.retain(|step| {
+        let mut objects = step.work.resource.iter().chain(&step.work.node);
+        objects.all(|name| assessment.filter.shows(name))
+    });
     for step in plan.steps.iter_mut().filter(|_| !assessment.filter.shows_reasons()) {
         step.reason = None;
     }

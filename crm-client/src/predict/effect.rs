@@ -31,6 +31,9 @@ pub struct Effect {
     /// Why, from the nearest reason to the event.
     #[schemars(with = "Vec<super::shapes::Reason>")]
     pub because: Vec<Reason>,
+    /// The nodes and resources that `subject` names.
+    #[serde(skip)]
+    pub objects: Vec<String>,
 }
 
 impl Effect {
@@ -65,6 +68,7 @@ fn of_one(Transition { plan, stalled, is_likely, .. }: &Transition) -> Vec<Effec
             likely: *is_likely,
             deferred: false,
             because: because(Some(line.action)),
+            objects: line.objects.clone(),
         },
         Line::Resource(line) => Effect {
             action: line.verb.to_lowercase(),
@@ -76,6 +80,7 @@ fn of_one(Transition { plan, stalled, is_likely, .. }: &Transition) -> Vec<Effec
             likely: *is_likely,
             deferred: false,
             because: because(line.action),
+            objects: vec![line.resource.clone()],
         },
     };
     summary(plan).lines.iter().map(effect).collect()
@@ -84,7 +89,9 @@ fn of_one(Transition { plan, stalled, is_likely, .. }: &Transition) -> Vec<Effec
 /// Replaces the effects on hidden resources with one for each kind of action.
 pub fn filter(effects: &mut Vec<Effect>, filter: &Filter) {
     let mut hidden: BTreeMap<_, (usize, Effect)> = BTreeMap::new();
-    for effect in effects.extract_if(.., |effect| !filter.shows_text(&effect.subject)) {
+    for effect in
+        effects.extract_if(.., |effect| !effect.objects.iter().all(|name| filter.shows(name)))
+    {
         hidden
             .entry((effect.action.clone(), effect.blocked, effect.likely))
             .or_insert((0, effect))

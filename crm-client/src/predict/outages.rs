@@ -365,8 +365,7 @@ fn blamed_on_checks(losses: &[Loss<'_>], obstacles: &[Obstacle], basis: Basis) -
     relevant.truncate(LISTED);
 
     let reasons = relevant.iter().map(|obstacle| obstacle.reason.clone()).collect();
-    let mut remedies: Vec<String> =
-        relevant.iter().map(|obstacle| obstacle.remedy.clone()).collect();
+    let mut remedies: Vec<_> = relevant.iter().map(|obstacle| obstacle.remedy.clone()).collect();
     remedies.dedup();
 
     let services: BTreeSet<String> = losses.iter().map(|loss| loss.part.name.clone()).collect();

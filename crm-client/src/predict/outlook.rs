@@ -201,10 +201,9 @@ impl Outlook {
         self.casualties.iter_mut().for_each(|finding| filter.finding(finding));
         effect::filter(&mut self.effects, filter);
         effect::filter(&mut self.pending, filter);
-        let notes = self.notes.len();
-        self.notes.retain(|note| filter.shows_text(note));
-        if self.notes.len() < notes {
-            self.notes.push("The result also depends on a resource that you may not see.".into());
+        if !filter.shows_reasons() && !self.notes.is_empty() {
+            self.notes =
+                vec!["The result may also depend on a resource that you may not see.".into()];
         }
         self.reliable = !matches!(filter, Filter::Blind);
         let has_reasons = !self.effects.is_empty() || !self.casualties.is_empty();

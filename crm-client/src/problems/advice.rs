@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crm_core::scalar::step::Step;
 use crm_language::agents::Agents;
 use crm_language::check::{self, Context};
 use crm_language::configuration::Configuration;
@@ -12,7 +13,7 @@ use super::{Code, Problem};
 /// What `crm lint` finds. The texts do not name their subjects.
 pub fn lint(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Problem> {
     let convert = |found: lint::Finding| {
-        Problem::new(Code::Lint(found.rule), &found.object, found.text, found.help)
+        Problem::new(Code::Lint(found.rule), &found.object, found.text, found.steps)
     };
     lint::check(configuration, agents).into_iter().map(convert).collect()
 }
@@ -25,8 +26,8 @@ pub fn verify(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Pro
     for object in configuration.objects() {
         for found in check::semantic(&mut context, &object) {
             if found.blocks {
-                let help = found.help.unwrap_or_default();
-                all.push(Problem::new(Code::Invalid, object.id, found.text, help));
+                let remark = found.help.map(Step::remark);
+                all.push(Problem::new(Code::Invalid, object.id, found.text, remark));
             }
         }
     }
@@ -37,7 +38,7 @@ pub fn verify(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Pro
 pub fn weak_point(found: &crm_assess::Finding) -> Problem {
     let service = found.services.first().map_or("", String::as_str);
     let text = format!("{}: {}", crm_assess::headline(found), found.cause.reasons.join("; "));
-    Problem::new(Code::WeakPoint, service, text, found.cause.remedies.join("; "))
+    Problem::new(Code::WeakPoint, service, text, found.cause.remedies.clone())
 }
 
 /// Removes the advice that repeats one of the `known` findings of a running cluster.
@@ -64,7 +65,7 @@ mod tests {
 
     #[test]
     fn advice_is_dropped_only_for_the_subject_that_has_the_same_finding() {
-        let finding = |code, subject| Problem::new(code, subject, "", "");
+        let finding = |code, subject| Problem::new(code, subject, "", []);
         let known = [finding(Code::UnitTimeout, "a"), finding(Code::Lint(Rule::ShortStart), "a")];
         let mut advice = vec![
             finding(Code::Lint(Rule::ShortStop), "a"),

@@ -8,11 +8,12 @@ use crm_core::cib::Element;
 use crm_core::cib::remote::is_connection_agent;
 use crm_core::model::status::{self, history::base};
 use crm_core::scalar::Implementation;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::{Cluster, RscIx, View as _};
 
 use super::resources::is_enabled;
 use super::survey::{Survey, ask, is_probed_on};
-use super::{Assessment, Code, Problem};
+use super::{Assessment, Code, Problem, steps};
 use crate::access::Access;
 use crate::describe::{agent_name, failure_summary, failure_text, is_masked, node_list};
 
@@ -62,7 +63,8 @@ pub(super) fn primitives(cluster: &Cluster) -> BTreeMap<&str, Vec<RscIx>> {
 }
 
 /// Replicated clones that already run under two implementations, as release 0.2 could start them.
-pub(super) fn check(it: &Assessment, all: &mut Vec<Problem>) {
+pub(super) fn check(it: &Assessment) -> Vec<Problem> {
+    let mut all = Vec::new();
     let (cluster, implementations) = (&*it.cluster, Implementations::of(&it.cib));
     for (id, leaves) in primitives(cluster) {
         let top = &cluster[cluster.top_of(leaves[0])];
@@ -77,14 +79,16 @@ pub(super) fn check(it: &Assessment, all: &mut Vec<Problem>) {
                 "{id} runs under the installed {agent} on {installed}, but under the built-in agent on {built_in}: \
                  these instances do not cooperate, so a failover can lose data"
             );
-            let help = "install the agent on every node, check the replicas' data, then restart the unpromoted instances";
-            all.push(Problem::new(Code::AgentConflict, id, text, help));
+            let work = "install the agent on every node, check the replicas' data, then restart the unpromoted instances";
+            all.push(Problem::new(Code::AgentConflict, id, text, [Step::manual(work)]));
         }
     }
+    all
 }
 
 /// Probes that ban their resource from a node, as for a missing program. Pacemaker's list of failures hides them.
-pub(super) fn failed_probes(it: &Assessment, all: &mut Vec<Problem>) {
+pub(super) fn failed_probes(it: &Assessment) -> Vec<Problem> {
+    let mut all = Vec::new();
     let cluster = &*it.cluster;
     for failed in &cluster.failed_ops {
         let history = &cluster[failed.history];
@@ -93,15 +97,15 @@ pub(super) fn failed_probes(it: &Assessment, all: &mut Vec<Problem>) {
         let (id, node) = (&*cluster[rsc].xml_id, &*cluster[history.node].name);
         if cluster[history.node].online && is_enabled(it, rsc) && is_candidate(it, rsc, node) {
             let text = format!("{id} cannot run on {node}: {}", failure_text(cluster, op, node));
-            let alternative = alternative(id, cluster[rsc].is_fence_device);
-            let help =
-                format!("repair that on {node} and run 'crm resource refresh {id}'{alternative}");
+            let steps =
+                repair_or_ban(id, format!("repair that on {node}"), cluster[rsc].is_fence_device);
 
-            let problem = Problem::new(Code::ProbeFailed, id, text, help);
+            let problem = Problem::new(Code::ProbeFailed, id, text, steps).with_nodes([node]);
             let without_exit_reason = Some(failure_summary(cluster, op, node));
-            all.push(Problem { node: Some(node.into()), without_exit_reason, ..problem });
+            all.push(Problem { without_exit_reason, quotes_reasons: false, ..problem });
         }
     }
+    all
 }
 
 /// Asks every online member for the agents of the resources.
@@ -152,7 +156,7 @@ fn compare(
         let (id, class) = (&*it.cluster[rsc].xml_id, &*it.cluster[rsc].agent.class);
         // A resource whose agent is missing everywhere is reported as stopped.
         if let Some(lacking) = nodes.remove(&Installation::Missing).filter(|_| !nodes.is_empty()) {
-            missing.get_or_insert_with(|| is_missing(id, agent, lacking));
+            missing.get_or_insert_with(|| is_missing(id, agent, &lacking));
         }
         // Init scripts often contain settings of their node.
         if nodes.len() > 1 && matches!(class, "ocf" | "stonith") {
@@ -162,22 +166,22 @@ fn compare(
     all.extend(missing.into_iter().chain(differs));
 }
 
-pub(super) fn is_missing(id: &str, agent: &str, nodes: Vec<&str>) -> Problem {
-    let nodes = node_list(nodes, ", ");
+pub(super) fn is_missing(id: &str, agent: &str, nodes: &[&str]) -> Problem {
+    let names = node_list(nodes.iter().copied(), ", ");
     let text =
-        format!("{agent} is not installed or not executable on {nodes}, so {id} cannot run there");
-    let alternative = alternative(id, agent.starts_with("stonith:"));
-    let help = format!("install it on {nodes} and run 'crm resource refresh {id}'{alternative}");
-    Problem::new(Code::AgentMissing, id, text, help)
+        format!("{agent} is not installed or not executable on {names}, so {id} cannot run there");
+    let steps = repair_or_ban(id, format!("install it on {names}"), agent.starts_with("stonith:"));
+    Problem::new(Code::AgentMissing, id, text, steps).with_nodes(nodes.iter().copied())
 }
 
-/// The end of the advice for a resource that cannot run on a node. A ban of a fence device could leave another node
-/// without a member that may fence it.
-fn alternative(id: &str, is_fence_device: bool) -> String {
-    if is_fence_device {
-        return String::new();
+/// The steps for a resource that cannot run on a node. A ban of a fence device could leave another node without a member
+/// that may fence it.
+fn repair_or_ban(id: &str, repair: String, is_fence_device: bool) -> Vec<Step> {
+    let mut steps = vec![steps::refresh(id).after(repair)];
+    if !is_fence_device {
+        steps.push(Step::manual(format!("or keep {id} away with a location constraint")));
     }
-    format!(", or keep {id} away with a location constraint")
+    steps
 }
 
 fn is_different(id: &str, agent: &str, nodes: BTreeMap<&Installation, Vec<&str>>) -> Problem {
@@ -193,12 +197,8 @@ fn is_different(id: &str, agent: &str, nodes: BTreeMap<&Installation, Vec<&str>>
     let variants: Vec<String> = nodes.into_iter().map(variant).collect();
     let text =
         format!("{agent}, which {id} uses, differs between the nodes: {}", variants.join("; "));
-    Problem::new(
-        Code::AgentDiffers,
-        id,
-        text,
-        "install the same version of its package on every node",
-    )
+    let step = Step::manual("install the same version of its package on every node");
+    Problem::new(Code::AgentDiffers, id, text, [step])
 }
 
 /// Whether the location constraints let a resource run on a node. The scores cannot tell: a missing agent bans it too.
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn no_ban_is_advised_for_a_fence_device() {
-        let advises_ban = |agent| is_missing("a", agent, vec!["n2"]).help.contains("constraint");
+        let advises_ban = |agent| is_missing("a", agent, &["n2"]).help().contains("constraint");
         assert!(advises_ban("ocf:acme:app"));
         assert!(!advises_ban("stonith:fence_ipmilan"));
     }

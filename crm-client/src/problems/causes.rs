@@ -144,7 +144,7 @@ impl<'a> Search<'a> {
         let defect = self.all.iter().position(|other| {
             other.code == Code::NodeNotReady
                 && other.subject == failure.subject
-                && other.node.as_ref() == Some(node)
+                && other.nodes.contains(node)
         })?;
         let is_start = failed_operations(cluster).any(|(history, op)| {
             op.task == Some(Task::Start)

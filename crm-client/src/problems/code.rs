@@ -276,6 +276,33 @@ impl Code {
         MEMBERSHIP.contains(&self)
     }
 
+    /// Whether its problems quote no free text, and name only their subject, their nodes and their related resources.
+    pub(super) fn names_only_its_objects(self) -> bool {
+        matches!(
+            self,
+            Code::AllNodesStandby
+                | Code::AllResourcesStopped
+                | Code::CloneDegraded
+                | Code::ConfigurationReadOnly
+                | Code::FencingDisabled
+                | Code::FencingUnconfirmed
+                | Code::Maintenance
+                | Code::NoCoordinator
+                | Code::NoFenceDevice
+                | Code::NoQuorum
+                | Code::NodeJoining
+                | Code::NodeMaintenance
+                | Code::NodeOffline
+                | Code::NodeUnresponsive
+                | Code::ResourceAwaitsTicket
+                | Code::ResourceBlocked
+                | Code::ResourceProbing
+                | Code::ResourceStarting
+                | Code::ResourceUnclean
+                | Code::ResourceUnmanaged
+        )
+    }
+
     /// Whether it may take a [survey](super::survey_members) of the members to find it.
     pub fn needs_survey(self) -> bool {
         matches!(

@@ -2,6 +2,7 @@
 
 use crm_core::cib::Element;
 use crm_core::model::ownership::conflict::{self, Ban, MARKER};
+use crm_core::scalar::step::Step;
 
 use super::{Code, Problem};
 
@@ -12,15 +13,16 @@ pub(super) fn check(cib: &Element) -> impl Iterator<Item = Problem> {
 }
 
 fn set_aside(revision: &str, what: &str) -> Problem {
-    let help = format!(
-        "'crm configure history {revision}' shows what was taken back, and 'crm configure undo {revision}' applies it after all. \
-         Either way, 'crm configure delete {MARKER}' then ends this warning"
-    );
-    Problem::new(Code::ConfigurationConflict, "", what, help)
+    let steps = [
+        Step::inspect(format!("crm configure history {revision}"), "shows what was taken back"),
+        Step::repair(format!("crm configure undo {revision}")).provided("you want it after all"),
+        Step::repair(format!("crm configure delete {MARKER}")).which("ends this warning"),
+    ];
+    Problem::new(Code::ConfigurationConflict, "", what, steps)
 }
 
 fn unpromoted(Ban { id, clone, nodes }: &Ban<'_>) -> Problem {
-    let (text, step) = match nodes.join(", ").as_str() {
+    let (text, work) = match nodes.join(", ").as_str() {
         "" => (
             format!(
                 "two partitions have recorded different primaries of {clone}, so no other node is promoted"
@@ -34,6 +36,10 @@ fn unpromoted(Ban { id, clone, nodes }: &Ban<'_>) -> Problem {
             format!("save what only {nodes} has, and make its copy equal to the primary's"),
         ),
     };
-    let help = format!("{step}. If this problem remains then, run 'crm configure delete {id}'");
-    Problem::new(Code::PrimaryConflict, clone, text, help)
+    let release = Step::destructive(
+        format!("crm configure delete {id}"),
+        "if this problem remains after that",
+    );
+    Problem::new(Code::PrimaryConflict, clone, text, [Step::manual(work), release])
+        .with_nodes(nodes.iter().copied())
 }

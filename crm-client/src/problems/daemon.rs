@@ -2,10 +2,11 @@
 
 use crm_api::proto::{CommitTrial, StateReply};
 use crm_api::trouble::Trouble;
+use crm_core::scalar::step::Step;
 use crm_messaging::config::ClusterConf;
 
-use super::reported::{WATCH, reported, runs_only_corosync};
-use super::{Code, Problem, Scope};
+use super::reported::reported;
+use super::{Assessment, Code, Problem, Scope, steps};
 use crate::access::Access;
 use crate::describe::duration;
 use crate::service::Observed;
@@ -54,12 +55,6 @@ impl Daemon {
         self.state().is_some_and(manages_nothing)
     }
 
-    /// The problem of an offline node on which Corosync runs.
-    pub(super) fn only_corosync(&self, node: &str) -> Option<Problem> {
-        let state = self.state().filter(|state| runs_only_corosync(state, node))?;
-        Some(reported(state, &(&Trouble::OnlyCorosync { node: node.into() }).into()))
-    }
-
     /// The offline nodes on which unmanaged resources may still run, each with the list of those.
     pub(super) fn holds(&self) -> impl Iterator<Item = (String, Vec<String>)> + use<> {
         self.troubles().into_iter().filter_map(|trouble| match trouble {
@@ -81,35 +76,36 @@ impl Daemon {
         names
     }
 
-    pub(super) fn problems(&self) -> Vec<Problem> {
+    pub(super) fn problems(&self, assessment: &Assessment) -> Vec<Problem> {
         let state = match &self.reply {
             Ok(state) => state,
             Err(why) => {
                 let text = format!("the daemon did not report its state: {why}");
-                let help = "run 'crm cluster status' to ask it again";
-                return vec![Problem::new(Code::StateUnavailable, "", text, help)];
+                let step = Step::inspect("crm cluster status", "asks it again");
+                return vec![Problem::new(Code::StateUnavailable, "", text, [step])];
             }
         };
         // The check of the nodes reports that one, unless it has something more urgent.
-        let mut reports = state.problems.clone();
-        reports.retain(|report| !matches!(report.trouble(), Trouble::OnlyCorosync { .. }));
+        let mut troubles = state.typed_troubles();
+        troubles.retain(|trouble| !matches!(trouble, Trouble::OnlyCorosync { .. }));
         // The members' own reports name the node.
         if self.observed.reports.values().any(|it| it.witness.is_some()) {
-            reports.retain(|report| !matches!(report.trouble(), Trouble::QuorumDevice { .. }));
+            troubles.retain(|trouble| !matches!(trouble, Trouble::QuorumDevice { .. }));
         }
-        let mut all: Vec<Problem> = reports.iter().map(|report| reported(state, report)).collect();
+        let mut all: Vec<Problem> =
+            troubles.iter().map(|trouble| reported(assessment, state, trouble)).collect();
         for job in &state.fencing {
             if !all.iter().any(|problem| problem.is_about(Scope::Node, &job.target)) {
                 let trouble =
                     Trouble::BeingFenced { node: job.target.clone(), action: job.action.clone() };
-                all.push(reported(state, &(&trouble).into()));
+                all.push(reported(assessment, state, &trouble));
             }
         }
         if state.dc.is_empty() {
             let text = "no coordinator (DC) has been elected";
-            all.push(Problem::new(Code::NoCoordinator, "", text, WATCH));
+            all.push(Problem::new(Code::NoCoordinator, "", text, [steps::watch()]));
         }
-        links(state, &self.conf, &mut all);
+        all.extend(links(state, &self.conf));
         all.extend(super::silences::near_misses(state, &self.conf));
         all.extend(state.trials.iter().map(unconfirmed));
         all
@@ -141,16 +137,21 @@ pub fn realtime_advice(state: &StateReply) -> Option<String> {
 }
 
 /// A redundant link that is down goes unnoticed until the other one fails too.
-fn links(state: &StateReply, conf: &str, all: &mut Vec<Problem>) {
+fn links(state: &StateReply, conf: &str) -> Vec<Problem> {
     let is_online = |name: &str| state.members.iter().any(|m| m.name == name && m.online);
-    let Some(ring) = &state.ring else { return };
+    let Some(ring) = &state.ring else { return Vec::new() };
+    let mut all = Vec::new();
+
     for (link, address) in &ring.missing_addresses {
         let node = &state.local_node;
         let text = format!("link {link} of {node} is down: no interface has the address {address}");
-        let help = format!(
-            "configure the address on {node} ('ip address' lists them); the daemon then uses it by itself"
-        );
-        all.push(Problem::new(Code::LinkDown, node, text, help));
+        let steps = [
+            Step::manual(format!(
+                "configure the address on {node}; the daemon then uses it by itself"
+            )),
+            Step::inspect("ip address", "lists the addresses").on(node),
+        ];
+        all.push(Problem::new(Code::LinkDown, node, text, steps));
     }
     let has_address =
         |link: usize| u32::try_from(link).is_ok_and(|n| !ring.missing_addresses.contains_key(&n));
@@ -163,13 +164,14 @@ fn links(state: &StateReply, conf: &str, all: &mut Vec<Problem>) {
             let port = conf.and_then(|it| {
                 Some(format!(", and that UDP port {} is open", it.totem.ports.get(number)?))
             });
-            let help = format!(
-                "check the network{}; 'crm cluster status' shows every link",
-                port.unwrap_or_default()
-            );
-            all.push(Problem::new(Code::LinkDown, &peer.name, text, help));
+            let steps = [
+                Step::manual(format!("check the network{}", port.unwrap_or_default())),
+                Step::inspect("crm cluster status", "shows every link"),
+            ];
+            all.push(Problem::new(Code::LinkDown, &peer.name, text, steps));
         }
     }
+    all
 }
 
 fn unconfirmed(trial: &CommitTrial) -> Problem {
@@ -187,6 +189,9 @@ fn unconfirmed(trial: &CommitTrial) -> Problem {
         "revision {revision} of the configuration, by {} on {}, awaits confirmation: it is rolled back {when}",
         trial.author, trial.node
     );
-    let help = "'crm configure confirm' keeps it, 'crm configure undo' rolls it back now";
-    Problem::new(Code::CommitUnconfirmed, "", text, help)
+    let steps = [
+        Step::repair("crm configure confirm").which("keeps it"),
+        Step::repair("crm configure undo").which("rolls it back now"),
+    ];
+    Problem::new(Code::CommitUnconfirmed, "", text, steps)
 }

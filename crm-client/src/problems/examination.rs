@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_core::scalar::step::Step;
+
 use super::survey::{Silence, Silent, online, renew_readiness};
-use super::{Assessment, Cause, Code, Problem, agents, assess_within, order, units};
+use super::{Assessment, Cause, Code, Problem, agents, assess_within, order, steps, units};
 use crate::access::{Access, AccessError};
 use crate::describe::node_list;
 
@@ -131,17 +133,20 @@ fn report_gaps(assessment: &Assessment, gaps: &[Gap], notes: &mut Vec<String>) -
     let mut problems = Vec::new();
     for (node, Unchecked { checks, reason }) in failed {
         let text = format!("{} on {node} were not checked: {reason}", checks.join(" and "));
-        let help = format!(
-            "look for a hanging mount or an overload on {node}; 'crm corosync log' there shows the daemon's log"
-        );
-        problems.push(Problem::new(Code::NodeNotChecked, node, text, help));
+        let search = Step::manual(format!("look for a hanging mount or an overload on {node}"));
+        problems.push(Problem::new(
+            Code::NodeNotChecked,
+            node,
+            text,
+            [search, steps::log().on(node)],
+        ));
     }
 
     if let Some(Unchecked { checks, reason }) = denied {
         let text = format!("{} were not checked: {reason}", checks.join(" and "));
-        let help =
+        let work =
             "run the check on a member, as a user in the group haclient who may read the whole CIB";
-        problems.push(Problem::new(Code::ChecksNotPermitted, "", text, help));
+        problems.push(Problem::new(Code::ChecksNotPermitted, "", text, [Step::manual(work)]));
     }
     problems
 }

@@ -6,69 +6,87 @@ use crm_core::cib::Element;
 use crm_core::devices::{Device, Devices};
 use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::{Cluster, NodeIx, NodeKind, Resource};
 use crm_core::scheduler::{self, Input};
 use crm_lrm::stonith::{HostCheck, Params, host_check, is_static_host};
 
 use super::remote::is_deleted;
-use super::{Assessment, Code, Daemon, Problem};
+use super::{Assessment, Code, Problem, has_code, steps};
 
-pub(super) fn check(it: &Assessment, now: Moment, all: &mut Vec<Problem>) {
-    let options = &it.cluster.options;
-    let several = it.cluster.nodes.len() > 1;
-    if !options.fencing {
-        if several && !all.iter().any(|problem| problem.code == Code::FencingDisabled) {
-            let text =
-                "fencing is off: an unreachable node may still run what is started elsewhere";
-            let help = "define a fence device, then 'crm configure property stonith-enabled=true'";
-            all.push(Problem::new(Code::FencingDisabled, "", text, help));
-        }
-    } else if !options.have_fence_device {
+pub(super) fn check(assessment: &Assessment, known: &[Problem]) -> Vec<Problem> {
+    let cluster = &*assessment.cluster;
+
+    if relies_on_devices(cluster) {
+        unfenceable(&assessment.cib, cluster, cluster.now)
+    } else if cluster.options.fencing && !cluster.options.have_fence_device {
         let text = "fencing is on and there is no fencing device: nothing may start";
-        let help = "run 'crm script run fencing', or define one: 'crm configure primitive NAME stonith:AGENT params ...'";
-        all.push(Problem::new(Code::NoFenceDevice, "", text, help));
-    } else if several && !options.have_watchdog {
-        all.extend(unfenceable(&it.cib, &it.cluster, now));
-        all.iter_mut()
-            .filter(|it| it.code == Code::NodeUnclean)
-            .for_each(|problem| ask_operator(&it.cib, now, problem));
+        let define = Step::repair("crm configure primitive NAME stonith:AGENT params PARAMETERS")
+            .with_placeholders(&["NAME", "AGENT", "PARAMETERS"])
+            .which("defines one by hand");
+        vec![Problem::new(Code::NoFenceDevice, "", text, [run_wizard(), define])]
+    } else if !cluster.options.fencing
+        && cluster.nodes.len() > 1
+        && !has_code(known, Code::FencingDisabled)
+    {
+        let text = "fencing is off: an unreachable node may still run what is started elsewhere";
+        vec![Problem::new(Code::FencingDisabled, "", text, [steps::enable_fencing()])]
+    } else {
+        Vec::new()
     }
 }
 
-/// The cluster fences no node in maintenance mode, so the wait for that would never end.
-pub(super) fn check_maintenance(
+/// Whether only the configured devices can fence a node.
+fn relies_on_devices(cluster: &Cluster) -> bool {
+    let options = &cluster.options;
+    options.fencing
+        && options.have_fence_device
+        && !options.have_watchdog
+        && cluster.nodes.len() > 1
+}
+
+fn run_wizard() -> Step {
+    Step::repair("crm script run fencing")
+}
+
+/// The problem of an unclean node that the cluster will not fence by itself.
+pub(super) fn awaits_operator(
     assessment: &Assessment,
-    daemon: Option<&Daemon>,
-    problems: &mut [Problem],
-) {
-    let options = &assessment.cluster.options;
-    if !options.fencing || !options.maintenance || assessment.quorate == Some(false) {
-        return;
+    state: Option<&StateReply>,
+    node: &str,
+) -> Option<Problem> {
+    let cluster = &*assessment.cluster;
+    if assessment.manages_nothing || !cluster.options.fencing {
+        return None;
     }
 
-    // An administrator can still have a node fenced.
-    let under_way = daemon.and_then(Daemon::state).map_or(&[][..], |state| &state.fencing);
-    let is_being_fenced = |node: &String| under_way.iter().any(|fencing| fencing.target == *node);
-
-    for problem in problems.iter_mut().filter(|problem| problem.code == Code::NodeUnclean) {
-        let Some(node) = problem.subject.clone().filter(|node| !is_being_fenced(node)) else {
-            continue;
-        };
-        let text = format!("{node} is lost, and is not fenced while maintenance mode is on");
-        let help = "'crm maintenance off' lets the cluster fence it and recover its resources";
-        *problem = Problem::new(Code::FencingFailed, &node, text, help);
+    if relies_on_devices(cluster) && has_only_manual_devices(&assessment.cib, cluster.now, node) {
+        let text = format!("{node} must be fenced by hand; recovery waits for your confirmation");
+        return Some(Problem::new(
+            Code::FencingUnconfirmed,
+            node,
+            text,
+            [steps::confirm_off(node)],
+        ));
     }
+
+    // An administrator can have a node fenced even in maintenance mode.
+    let is_being_fenced =
+        state.is_some_and(|state| state.fencing.iter().any(|fencing| fencing.target == node));
+    if !cluster.options.maintenance || assessment.quorate == Some(false) || is_being_fenced {
+        return None;
+    }
+
+    let text = format!("{node} is lost, and is not fenced while maintenance mode is on");
+    let step =
+        steps::end_maintenance().which("lets the cluster fence it and recover its resources");
+    Some(Problem::new(Code::FencingFailed, node, text, [step]))
 }
 
-/// Nothing progresses by itself if all devices of an unclean node wait for a person.
-fn ask_operator(cib: &Element, now: Moment, problem: &mut Problem) {
-    let (devices, node) = (Devices::new(cib, now), problem.subject.clone().unwrap_or_default());
-    let mut able = devices.iter().filter(|device| may_fence(*device, &node)).peekable();
-    if able.peek().is_some() && able.all(|device| crm_assess::is_manual(device.kind())) {
-        let text = format!("{node} must be fenced by hand; recovery waits for your confirmation");
-        let help = format!("power {node} off, then run 'crm node clearstate {node}'");
-        *problem = Problem::new(Code::FencingUnconfirmed, &node, text, help);
-    }
+fn has_only_manual_devices(cib: &Element, now: Moment, node: &str) -> bool {
+    let devices = Devices::new(cib, now);
+    let mut able = devices.iter().filter(|device| may_fence(*device, node)).peekable();
+    able.peek().is_some() && able.all(|device| crm_assess::is_manual(device.kind()))
 }
 
 /// The nodes that no device can fence from another member.
@@ -98,34 +116,43 @@ fn unfenceable(cib: &Element, cluster: &Cluster, now: Moment) -> Vec<Problem> {
         let may_run = |device: &Device<'_>| {
             members.iter().any(|other| *other != name && !device.preference(other).is_forbidden())
         };
-        let (reason, help) = match (able.first(), stopped_devices_of(name)) {
+        let (reason, steps) = match (able.first(), stopped_devices_of(name)) {
             (Some(_), _) if members == [name] || able.iter().any(may_run) => (
                 format!(
                     "the fencing levels of {name} need {}, which is no enabled device that lists {name}",
                     missing_level_device(cib, name, &able)?
                 ),
-                "correct the levels with 'crm configure edit fencing_topology', then run 'crm cluster fence-test'".into(),
+                vec![
+                    steps::edit("fencing_topology", "lets you correct the levels"),
+                    steps::test_fencing(),
+                ],
             ),
             (Some(device), _) => (
                 format!("{} may not run on any node that could fence {name}", device.id()),
-                format!(
-                    "change the location constraints of {}, then run 'crm cluster fence-test'",
-                    device.id()
-                ),
+                vec![
+                    steps::test_fencing()
+                        .after(format!("change the location constraints of {}", device.id())),
+                ],
             ),
             (None, Some(ids)) => (
                 format!("no enabled fencing device lists {name}"),
-                format!(
-                    "run 'crm resource start {ids}', or repeat 'crm script run fencing' if that has stopped it"
-                ),
+                vec![
+                    Step::repair(format!("crm resource start {ids}")),
+                    run_wizard().provided("the wizard has stopped it"),
+                ],
             ),
             (None, None) => (
                 format!("no fencing device lists {name}"),
-                format!("run 'crm script run fencing', or add {name} to the host list of a device that controls its machine"),
+                vec![
+                    run_wizard(),
+                    Step::manual(format!(
+                        "or add {name} to the host list of a device that controls its machine"
+                    )),
+                ],
             ),
         };
         let text = format!("{reason}: if it fails, its resources cannot be recovered");
-        Some(Problem::new(Code::NodeNotFenceable, name, text, help))
+        Some(Problem::new(Code::NodeNotFenceable, name, text, steps))
     };
     // A guest is fenced by stopping its resource.
     let needs_device = |ix: &&NodeIx| {
@@ -218,15 +245,12 @@ mod tests {
 
     #[test]
     fn only_a_manual_device_asks_for_a_confirmation() {
-        for (kind, code) in
-            [("meatware", Code::FencingUnconfirmed), ("fence_ipmilan", Code::NodeUnclean)]
-        {
+        for (kind, is_manual) in [("meatware", true), ("fence_ipmilan", false)] {
             let text = format!(
                 "<cib><configuration><resources><primitive id='f' class='stonith' type='{kind}'/></resources></configuration></cib>"
             );
-            let mut problem = Problem::new(Code::NodeUnclean, "n1", "", "");
-            ask_operator(&crm_core::cib::parse(&text).unwrap(), Moment::default(), &mut problem);
-            assert_eq!(problem.code, code);
+            let cib = crm_core::cib::parse(&text).unwrap();
+            assert_eq!(has_only_manual_devices(&cib, Moment::default(), "n1"), is_manual);
         }
     }
 
@@ -268,7 +292,7 @@ mod tests {
         let healthy = cib("n1 n2", "", "");
         let new = |before: &Element, after: &Element| {
             let all = newly_unfenceable(before, after, Moment::default());
-            Vec::from_iter(all.into_iter().map(|it| format!("{} ({})", it.text, it.help)))
+            Vec::from_iter(all.into_iter().map(|it| format!("{} ({})", it.text, it.help())))
         };
         let banned =
             cib("n1 n2", "", "<rsc_location id='l' rsc='bmc' node='n2' score='-INFINITY'/>");

@@ -20,7 +20,7 @@ use crate::service::Forecast;
 /// coordinator's is out of date.
 const SMALL_CLUSTER: usize = 400;
 /// Changes with the contents of a prediction, so that one from an older release is not reused.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 /// How long a prediction holds if the configuration has rules about the time.
 const RULE_PERIOD_S: i64 = 900;
 

@@ -8,6 +8,7 @@ use crm_assess::{Question, Settings};
 use crm_core::cib::{Element, requests};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::status::{StatusMut, history::base};
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::{self, Input, Recorded};
 
 use super::{Assessment, Code, Problem, Scope};
@@ -23,11 +24,12 @@ enum Hold<'a> {
 }
 
 impl Hold<'_> {
-    fn command_that_ends_it(&self) -> String {
-        match self {
+    fn step_that_ends_it(&self) -> Step {
+        let command = match self {
             Hold::Standby(node) => format!("crm node online {node}"),
             Hold::Constraint { resource, .. } => format!("crm resource clear {resource}"),
-        }
+        };
+        Step::repair(command).which("ends the outage")
     }
 
     fn remove_from(&self, cib: &mut Element) {
@@ -53,7 +55,7 @@ fn is_lasting_outage(problem: &Problem) -> bool {
 }
 
 impl Assessment {
-    /// Begins the advice for each service that is down after a failure with the command that brings it back, if any.
+    /// Begins the advice for each service that is down after a failure with the step that brings it back, if any.
     pub(super) fn advise_ways_back(&mut self) {
         self.ways_back = self.find_ways_back();
 
@@ -61,14 +63,16 @@ impl Assessment {
             let Some(subject) = &problem.subject else { continue };
             let mut services = self.services.iter().filter(|service| service.has_part(subject));
 
-            if let Some(command) = services.find_map(|service| self.ways_back.get(&service.name)) {
-                problem.help = format!("'{command}' ends the outage; {}", problem.help);
+            if let Some(way_back) = services.find_map(|service| self.ways_back.get(&service.name)) {
+                problem.steps.retain(|step| step.command != way_back.command);
+                problem.steps.insert(0, way_back.clone());
+                problem.quotes_reasons = true;
             }
         }
     }
 
-    /// The command for each service, by its name.
-    fn find_ways_back(&self) -> BTreeMap<String, String> {
+    /// The step for each service, by its name.
+    fn find_ways_back(&self) -> BTreeMap<String, Step> {
         let mut ways_back = BTreeMap::new();
         let has_fault = !self.cluster.failed_ops.is_empty()
             || self.problems.iter().any(|problem| problem.code == Code::ResourceNotPromoted);
@@ -88,7 +92,7 @@ impl Assessment {
                 if !down.is_empty() && down.iter().all(|id| served.serves(id)) {
                     ways_back
                         .entry(service.name.clone())
-                        .or_insert_with(|| hold.command_that_ends_it());
+                        .or_insert_with(|| hold.step_that_ends_it());
                 }
             }
         }

@@ -47,6 +47,7 @@ mod services;
 mod serving;
 pub(crate) mod settings;
 mod silences;
+pub(crate) mod steps;
 mod survey;
 mod tickets;
 mod twins;
@@ -70,6 +71,7 @@ use crm_core::model::status;
 use crm_core::model::status::planning::{self, hold_on_remote_node};
 use crm_core::rules::Moment;
 use crm_core::scalar::condition::ANSWER_AWAITED;
+use crm_core::scalar::step::{self, Step};
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
 use schemars::JsonSchema;
@@ -112,10 +114,14 @@ pub struct Problem {
     pub scope: Scope,
     /// The node or resource; none if the whole cluster is affected.
     pub subject: Option<String>,
-    /// What is wrong and why, in one line.
+    /// The nodes that it is about.
+    pub nodes: Vec<String>,
+    /// What is wrong and why, in one line. It has no advice.
     pub text: String,
-    /// What to do, with the next command.
-    pub help: String,
+    /// What to do, beginning with the next step.
+    #[serde(flatten, serialize_with = "steps::serialize")]
+    #[schemars(with = "steps::Rendered")]
+    pub steps: Vec<Step>,
     /// The problem of which this is a consequence. That one has no cause itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Cause")]
@@ -124,9 +130,12 @@ pub struct Problem {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Condition")]
     pub condition: Option<Condition>,
-    /// The node whose readiness check or probe has found it.
+    /// The resources other than its subject that its text or its steps name.
     #[serde(skip)]
-    pub node: Option<String>,
+    pub related: Vec<String>,
+    /// Its text or its steps may quote free text, as from the scheduler or the predictor, which can name anything.
+    #[serde(skip)]
+    pub quotes_reasons: bool,
     /// Replaces a text that quotes an agent's exit reason; see [`Problem::public_text`].
     #[serde(skip)]
     pub without_exit_reason: Option<String>,
@@ -150,22 +159,30 @@ impl Problem {
         code: Code,
         subject: &str,
         text: impl Into<String>,
-        help: impl Into<String>,
+        steps: impl IntoIterator<Item = Step>,
     ) -> Problem {
         let subject = (code.scope() != Scope::Cluster).then(|| subject.to_string());
         Problem {
             code,
             severity: code.severity(),
             scope: code.scope(),
+            nodes: subject.iter().filter(|_| code.scope() == Scope::Node).cloned().collect(),
             subject,
             text: text.into(),
-            help: help.into(),
+            steps: steps.into_iter().collect(),
             cause: None,
             condition: None,
-            node: None,
+            related: Vec::new(),
+            quotes_reasons: !code.names_only_its_objects(),
             without_exit_reason: None,
             occurrence: None,
         }
+    }
+
+    /// Sets the nodes that it is about.
+    #[must_use]
+    pub fn with_nodes(self, nodes: impl IntoIterator<Item = impl Into<String>>) -> Problem {
+        Problem { nodes: nodes.into_iter().map(Into::into).collect(), ..self }
     }
 
     /// The text that may leave the cluster. An exit reason can be the last line that an application has printed.
@@ -173,15 +190,14 @@ impl Problem {
         self.without_exit_reason.as_ref().unwrap_or(&self.text)
     }
 
-    /// The `crm` commands that its text and its help advise, each once.
+    /// The steps in one line.
+    pub fn help(&self) -> String {
+        step::help(&self.steps)
+    }
+
+    /// The commands of its steps.
     pub fn commands(&self) -> Vec<&str> {
-        let mut commands = Vec::new();
-        for command in advised(&self.help).chain(advised(&self.text)) {
-            if !commands.contains(&command) {
-                commands.push(command);
-            }
-        }
-        commands
+        self.steps.iter().filter_map(|step| step.command.as_deref()).collect()
     }
 
     /// The problem that [`cause`](Problem::cause) names.
@@ -190,44 +206,39 @@ impl Problem {
         problems.iter().find(|problem| Cause::of(problem) == *cause)
     }
 
-    /// Whether a user may read its text.
-    fn is_shown_by(&self, filter: &Filter) -> bool {
-        if !filter.shows_text(&self.text) {
-            return false;
-        }
+    /// Whether a user may read its [public text](Problem::public_text) and its steps.
+    pub(crate) fn is_shown_by(&self, filter: &Filter) -> bool {
+        let places = self.steps.iter().flat_map(|step| &step.nodes);
+        let mut objects = self.subject.iter().chain(&self.nodes).chain(&self.related).chain(places);
 
-        // These texts quote the reasons that the prediction gives, which the filter may hide as a whole.
-        match self.code {
-            Code::ProtectionLost | Code::ServiceUnprotected => filter.shows_reasons(),
-            _ => true,
-        }
+        objects.all(|name| filter.shows(name)) && (!self.quotes_reasons || filter.shows_reasons())
     }
 
-    /// Replaces its text with the general meaning of its code, and its help too if the user may not read that.
-    fn hide_reason(&mut self, filter: &Filter) {
-        if !filter.shows_text(&self.help) {
-            self.help = "ask an administrator".into();
+    /// Removes what a user may not read. The general meaning of its code then replaces its text.
+    pub(crate) fn restrict(&mut self, filter: &Filter) {
+        if !filter.shows_reasons() {
+            // An exit reason can name anything.
+            self.text = self.public_text().to_string();
+            self.occurrence = None;
+        }
+        if self.is_shown_by(filter) {
+            return;
         }
 
-        self.occurrence = None;
         let subject = self.subject.as_deref().unwrap_or("the cluster");
         self.text = format!("{subject}: {} The reason is hidden from you.", self.code.meaning());
+        self.steps = vec![Step::manual("ask an administrator")];
+        self.nodes.retain(|node| filter.shows(node));
+        self.without_exit_reason = None;
+        if let Some(condition) = &mut self.condition {
+            condition.text.clone_from(&self.text);
+        }
     }
 
     /// Whether the subject is this node or resource.
     pub fn is_about(&self, scope: Scope, name: &str) -> bool {
         self.scope == scope && self.subject.as_deref() == Some(name)
     }
-}
-
-/// The commands in a piece of advice. They are written in single quotes, and start with `crm`. One that is followed by
-/// "is" is the subject of a sentence, and not advice.
-pub fn advised(text: &str) -> impl Iterator<Item = &str> {
-    text.match_indices("'crm ").filter_map(|(opening_quote, _)| {
-        let (command, rest) = text[opening_quote + 1..].split_once('\'')?;
-        let is_advice = !rest.starts_with(" is ");
-        is_advice.then_some(command)
-    })
 }
 
 fn has_code(problems: &[Problem], code: Code) -> bool {
@@ -257,8 +268,8 @@ pub struct Assessment {
     pub replicated: Vec<Replicated>,
     /// The prediction on which the protection of the services is based; see [`Assessment::with_protection`].
     pub forecast: Option<Forecast>,
-    /// The command that would end the outage of a service, by its name; see [`Assessment::with_protection`].
-    pub(crate) ways_back: BTreeMap<String, String>,
+    /// The step that would end the outage of a service, by its name; see [`Assessment::with_protection`].
+    pub(crate) ways_back: BTreeMap<String, Step>,
     /// The cluster [manages nothing](self#when-the-cluster-manages-nothing), so maintenance mode and fencing are
     /// overridden in `cluster` and `schedule`.
     manages_nothing: bool,
@@ -307,7 +318,7 @@ impl Assessment {
         };
 
         // Each step reads the problems that the earlier ones have found.
-        let mut problems = assessment.check_cluster(daemon, now, moment);
+        let mut problems = assessment.check_cluster(daemon, now);
         assessment.derive_services_and_excuse_stops(daemon, now, &mut problems);
 
         // These checks need the present time and the members' reports. A file may have been recorded at any time.
@@ -328,27 +339,23 @@ impl Assessment {
     }
 
     /// The problems that the daemon reports, and those of the configuration, the nodes, fencing and the resources.
-    fn check_cluster(&self, daemon: Option<&Daemon>, now: i64, moment: Moment) -> Vec<Problem> {
-        let mut problems = daemon.map_or_else(Vec::new, Daemon::problems);
+    fn check_cluster(&self, daemon: Option<&Daemon>, now: i64) -> Vec<Problem> {
+        let mut problems = daemon.map_or_else(Vec::new, |daemon| daemon.problems(self));
 
-        self.check_cluster_wide_conditions(&mut problems);
+        problems.extend(self.cluster_wide_conditions(&problems));
         problems.extend(unfinished::check(&self.cib));
         problems.extend(conflicts::check(&self.cib));
         problems.extend(twins::check(&self.cib));
 
-        nodes::check(self, daemon, now, &mut problems);
+        problems.extend(nodes::check(self, daemon, now, &problems));
         if self.needs_fence_devices(&problems) {
-            fencing::check(self, moment, &mut problems);
-            fencing::check_maintenance(self, daemon, &mut problems);
+            problems.extend(fencing::check(self, &problems));
         }
 
-        resources::check(self, daemon, &mut problems);
-        // An agent also warns of an unreachable peer if the cluster has stopped that peer, which is no fault.
-        conditions::excuse_stopped_peers(&self.cluster, &mut problems);
-        conditions::blame_stalled_disks(&mut problems);
-        unserved::check(self, &mut problems);
-        agents::check(self, &mut problems);
-        agents::failed_probes(self, &mut problems);
+        problems.extend(resources::check(self, daemon, &problems));
+        problems.extend(unserved::check(self));
+        problems.extend(agents::check(self));
+        problems.extend(agents::failed_probes(self));
         problems.extend(vrrp::check(self));
 
         problems
@@ -380,8 +387,8 @@ impl Assessment {
         problems.extend(tickets::check(&self.cib, now));
         problems.extend(units::reported_strays(self, &daemon.observed));
         problems.extend(settings::unused_witness(daemon));
-        readiness::check(self, &daemon.observed, problems);
-        services::outages(self, now, problems);
+        problems.extend(readiness::check(self, &daemon.observed, problems));
+        problems.extend(services::outages(self, now, problems));
     }
 
     /// As [`new`](Assessment::new), but includes the protection, and allows for a user who can read only a part of the
@@ -429,9 +436,7 @@ impl Assessment {
         self.problems
             .retain(|problem| problem.subject.as_ref().is_none_or(|name| filter.shows(name)));
         for problem in &mut self.problems {
-            if !problem.is_shown_by(filter) {
-                problem.hide_reason(filter);
-            }
+            problem.restrict(filter);
         }
     }
 
@@ -487,32 +492,39 @@ impl Assessment {
         !awaits_configuration
     }
 
-    /// Adds the cluster-wide conditions that keep resources from being managed.
-    fn check_cluster_wide_conditions(&self, problems: &mut Vec<Problem>) {
-        if self.quorate == Some(false) && !has_code(problems, Code::NoQuorum) {
+    /// The cluster-wide conditions that keep resources from being managed.
+    fn cluster_wide_conditions(&self, known: &[Problem]) -> Vec<Problem> {
+        let mut problems = Vec::new();
+
+        if self.quorate == Some(false) && !has_code(known, Code::NoQuorum) {
+            let members = self.cluster.nodes.iter().filter(|node| !node.is_remote());
+            let offline = members.filter(|node| !node.online).map(|node| &*node.name);
             let text = "no quorum: too few nodes are online";
-            let help = "run 'crm cluster start' on the nodes that are offline";
-            problems.push(Problem::new(Code::NoQuorum, NO_SUBJECT, text, help));
+            let step = steps::start_daemon().on_each(offline);
+            problems.push(Problem::new(Code::NoQuorum, NO_SUBJECT, text, [step]));
         }
 
         let is_maintenance_requested = self.cluster.options.maintenance && !self.manages_nothing;
         if is_maintenance_requested {
             let text = "maintenance mode is on: resources are not monitored or recovered";
             // With quorum, the end of a hold is accepted even while other changes are not.
-            let is_read_only = has_code(problems, Code::ConfigurationReadOnly);
-            let help = if is_read_only && has_code(problems, Code::NoQuorum) {
-                "it can be ended once the configuration can be changed again"
+            let is_read_only = has_code(known, Code::ConfigurationReadOnly);
+            let lacks_quorum = self.quorate == Some(false) || has_code(known, Code::NoQuorum);
+            let step = if is_read_only && lacks_quorum {
+                Step::remark("it can be ended once the configuration can be changed again")
             } else {
-                "'crm maintenance off' ends it"
+                steps::end_maintenance().which("ends it")
             };
-            problems.push(Problem::new(Code::Maintenance, NO_SUBJECT, text, help));
+            problems.push(Problem::new(Code::Maintenance, NO_SUBJECT, text, [step]));
         }
 
         if self.cluster.options.stop_all {
             let text = "stop-all-resources is on: no resource may run";
-            let help = "'crm configure property stop-all-resources=false' starts them again";
-            problems.push(Problem::new(Code::AllResourcesStopped, NO_SUBJECT, text, help));
+            let step = Step::repair("crm configure property stop-all-resources=false")
+                .which("starts them again");
+            problems.push(Problem::new(Code::AllResourcesStopped, NO_SUBJECT, text, [step]));
         }
+        problems
     }
 }
 

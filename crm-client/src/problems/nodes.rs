@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use crm_api::trouble::Trouble;
 use crm_core::model::status::{self, NodeState};
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::{NodeIx, NodeKind};
 
 use super::code::MEMBERSHIP;
-use super::reported::CHECK_NETWORK;
-use super::{Assessment, Code, Daemon, Problem};
+use super::reported::{reported, runs_only_corosync};
+use super::{Assessment, Code, Daemon, Problem, fencing, steps};
 use crm_messaging::config::address_of;
 
 /// How far in the future a result may be dated, in seconds, before the clocks are reported to differ.
@@ -35,11 +37,20 @@ impl Assessment {
     }
 }
 
-pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mut Vec<Problem>) {
+pub(super) fn check(
+    it: &Assessment,
+    daemon: Option<&Daemon>,
+    now: i64,
+    known: &[Problem],
+) -> Vec<Problem> {
+    let mut all = Vec::new();
     let cluster = &*it.cluster;
     let listed = daemon.map(Daemon::node_names).unwrap_or_default();
     let is_explained = |all: &[Problem], name: &str| {
-        all.iter().any(|p| MEMBERSHIP.contains(&p.code) && p.subject.as_deref() == Some(name))
+        known
+            .iter()
+            .chain(all)
+            .any(|p| MEMBERSHIP.contains(&p.code) && p.subject.as_deref() == Some(name))
     };
     for &ix in &cluster.node_order {
         let node = &cluster[ix];
@@ -49,22 +60,19 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
             && !listed.iter().any(|n| n == name);
         if is_unlisted {
             let text = format!("{name} is in the configuration and not in cluster.conf");
-            let help = format!("'crm node delete {name}' removes it, if it has left permanently");
-            all.push(Problem::new(Code::NodeNotListed, name, text, help));
+            let delete =
+                Step::destructive(format!("crm node delete {name}"), "if it has left permanently");
+            all.push(Problem::new(Code::NodeNotListed, name, text, [delete.which("removes it")]));
         }
-        if !is_explained(all, name) && (node.unclean || !is_unlisted) {
+        if !is_explained(&all, name) && (node.unclean || !is_unlisted) {
             all.extend(membership(it, ix, daemon));
         }
-        if node.online && node.maintenance && !is_explained(all, name) {
+        if node.online && node.maintenance && !is_explained(&all, name) {
             let text = format!(
                 "{name} is in maintenance: its resources are not monitored or recovered, and it takes no others"
             );
-            all.push(Problem::new(
-                Code::NodeMaintenance,
-                name,
-                text,
-                format!("'crm node ready {name}' ends that"),
-            ));
+            let step = Step::repair(format!("crm node ready {name}")).which("ends that");
+            all.push(Problem::new(Code::NodeMaintenance, name, text, [step]));
         }
         if matches!(node.attr(CLOCK_HEALTH), Some("red" | "yellow")) {
             all.push(clock(name, format!("the clock of {name} differs from the other clocks")));
@@ -75,7 +83,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
     for name in listed.iter().filter(|name| cluster.node_named(name).is_none()) {
         let members = daemon.and_then(Daemon::state).into_iter().flat_map(|s| &s.members);
         let is_online = members.into_iter().any(|m| m.name == *name && m.online);
-        if !is_online && !is_explained(all, name) {
+        if !is_online && !is_explained(&all, name) {
             all.push(offline(it, name, daemon));
         }
     }
@@ -88,6 +96,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
             all.push(clock(name, text));
         }
     }
+    all
 }
 
 /// It is reported even if nothing has stopped yet, or nothing should run.
@@ -101,14 +110,19 @@ fn all_in_standby(assessment: &Assessment) -> Option<Problem> {
     }
 
     let text = "every online node is in standby: no resource can run";
-    let help = format!("'crm node online {}' lets that node run resources again", first.name);
-    Some(Problem::new(Code::AllNodesStandby, "", text, help))
+    let step = Step::repair(format!("crm node online {}", first.name))
+        .which("lets that node run resources again");
+    Some(Problem::new(Code::AllNodesStandby, "", text, [step]).with_nodes([&*first.name]))
 }
 
 fn membership(it: &Assessment, ix: NodeIx, daemon: Option<&Daemon>) -> Option<Problem> {
     let node = &it.cluster[ix];
     let name = &*node.name;
     let (code, text) = if let Some(why) = it.why_unclean(ix) {
+        if let Some(problem) = fencing::awaits_operator(it, daemon.and_then(Daemon::state), name) {
+            return Some(problem);
+        }
+
         let next = match it.cluster.options.fencing && !it.manages_nothing {
             true => "it must be fenced",
             false => "fencing is off, so it stays unclean until it rejoins",
@@ -123,7 +137,7 @@ fn membership(it: &Assessment, ix: NodeIx, daemon: Option<&Daemon>) -> Option<Pr
     } else {
         return Some(offline(it, name, daemon));
     };
-    Some(Problem::new(code, name, text, format!("'crm why {name}' has the details")))
+    Some(Problem::new(code, name, text, [steps::why(name)]))
 }
 
 /// Whether the last thing known of an offline node is that it was fenced, or confirmed to be off.
@@ -132,31 +146,39 @@ fn was_fenced(it: &Assessment, name: &str) -> bool {
 }
 
 fn offline(it: &Assessment, name: &str, daemon: Option<&Daemon>) -> Problem {
-    if let Some(problem) = daemon.and_then(|daemon| daemon.only_corosync(name)) {
-        return problem;
+    if let Some(state) = daemon.and_then(Daemon::state)
+        && runs_only_corosync(state, name)
+    {
+        return reported(it, state, &Trouble::OnlyCorosync { node: name.into() });
     }
     if was_fenced(it, name) {
         let text =
             format!("{name} is offline: it was fenced or confirmed as off, and has not rejoined");
-        let help = format!(
-            "'crm incident {name}' shows why; power {name} on, and run 'crm cluster start' there unless it starts at boot. \
-             If it is running, {CHECK_NETWORK}"
+        let power_on = Step::manual(format!("power {name} on"));
+        let start = steps::start_daemon().on(name).provided("the cluster does not start at boot");
+        let network = steps::check_network().provided("it is running");
+        return Problem::new(
+            Code::NodeOffline,
+            name,
+            text,
+            [steps::incident(name), power_on, start, network],
         );
-        return Problem::new(Code::NodeOffline, name, text, help);
     }
     let conf = daemon.map_or("", |daemon| &daemon.conf);
     let address = address_of(conf, name).map_or(String::new(), |at| format!(" at {at}"));
     let text = format!("{name} is offline: its daemon is stopped or unreachable{address}");
-    let help = format!(
-        "run 'crm cluster start' on {name}, or 'crm cluster remove {name}' if it is gone permanently"
-    );
-    Problem::new(Code::NodeOffline, name, text, help)
+    let remove =
+        Step::destructive(format!("crm cluster remove {name}"), "if it is gone permanently");
+    Problem::new(Code::NodeOffline, name, text, [steps::start_daemon().on(name), remove])
 }
 
 fn clock(name: &str, text: String) -> Problem {
-    let help = "'crm cluster run timedatectl' shows whether a time service sets each clock. \
-                The dates of earlier results stay after a correction; 'crm resource refresh' renews them";
-    Problem::new(Code::ClockSkew, name, text, help)
+    let inspect = Step::inspect(
+        "crm cluster run timedatectl",
+        "shows whether a time service sets each clock",
+    );
+    let refresh = Step::repair("crm resource refresh").which("renews the dates of earlier results");
+    Problem::new(Code::ClockSkew, name, text, [inspect, refresh.after("correct the clocks")])
 }
 
 /// Nodes whose results are dated in the future, and by how many seconds.

@@ -104,9 +104,9 @@ mod tests {
     #[test]
     fn the_loss_of_a_node_is_one_entry() {
         let all = [
-            Problem::new(Code::FencingFailed, "n2", "n2 cannot be fenced", ""),
-            Problem::new(Code::NodeUnclean, "n2", "n2 is being fenced", ""),
-            Problem::new(Code::NodeUnclean, "n3", "n3 is being fenced", ""),
+            Problem::new(Code::FencingFailed, "n2", "n2 cannot be fenced", []),
+            Problem::new(Code::NodeUnclean, "n2", "n2 is being fenced", []),
+            Problem::new(Code::NodeUnclean, "n3", "n3 is being fenced", []),
         ];
 
         let texts: Vec<String> = entries(&all).iter().map(Entry::text).collect();
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn a_cause_precedes_its_consequences_and_nothing_is_listed_twice() {
-        let problem = |code, subject| Problem::new(code, subject, subject, "");
+        let problem = |code, subject| Problem::new(code, subject, subject, []);
         let offline = problem(Code::NodeOffline, "n2");
         let stopped =
             Problem { cause: Some(Cause::of(&offline)), ..problem(Code::ResourceStopped, "db") };

@@ -1,8 +1,9 @@
 //! DRBD resources that cannot be promoted, because no copy that is up has the newest data.
 
+use crm_core::scalar::step::Step;
 use crm_drbd::conditions;
 
-use super::{Assessment, Code, Problem};
+use super::{Assessment, Code, Problem, steps};
 use crate::replicas::{Presence, Replica, Replicated};
 
 pub(super) fn check(it: &Assessment) -> impl Iterator<Item = Problem> {
@@ -27,33 +28,40 @@ fn problem(data: &Replicated) -> Option<Problem> {
     let (status, best) = statuses.max_by_key(|(status, node)| (status.disk(), *node))?;
     if let Some(volume) = conditions::uninitialized(status) {
         let text = format!("{} is not promoted: {}", data.id, volume.text);
-        return Some(Problem::new(Code::DataOutdated, &data.id, text, volume.advice));
+        return Some(Problem::new(
+            Code::DataOutdated,
+            &data.id,
+            text,
+            [steps::of_agent(&volume.advice)],
+        ));
     }
 
     let (name, states) = (data.name(), Vec::from_iter(up.iter().map(|copy| data.describe(copy))));
-    let step = |copy: &&Replica| match copy.presence {
-        Presence::Resting => format!("run 'crm node online {}'", copy.node),
-        Presence::Available => format!("repair {} on {}", data.id, copy.node),
-        Presence::Offline | Presence::Unclean => format!("bring {} back", copy.node),
+    let bring_back = |copy: &&Replica| match copy.presence {
+        Presence::Resting => Step::repair(format!("crm node online {}", copy.node)),
+        Presence::Available => Step::manual(format!("repair {} on {}", data.id, copy.node)),
+        Presence::Offline | Presence::Unclean => Step::manual(format!("bring {} back", copy.node)),
     };
-    let first = match &down[..] {
-        [] => format!(
-            "repair the replication link or the disk that 'drbdadm status {name}' shows as missing"
-        ),
-        down => Vec::from_iter(down.iter().map(step)).join(", and "),
-    };
-    let last = match status.is_complete() {
-        true => format!("'crm repair accept {name} {best}' starts the service without it"),
-        false => "restore a backup; 'crm help repair accept' explains why".into(),
-    };
+    let mut steps: Vec<Step> = down.iter().map(bring_back).collect();
+    if down.is_empty() {
+        let purpose = "shows the replication link or the disk that you have to repair";
+        steps.push(Step::inspect(format!("drbdadm status {name}"), purpose));
+    }
+
+    let is_lost = "only if the newer data is lost permanently";
+    steps.push(match status.is_complete() {
+        true => Step::destructive(format!("crm repair accept {name} {best}"), is_lost)
+            .which("starts the service without it"),
+        false => {
+            Step::inspect("crm help repair accept", "explains why you have to restore a backup")
+                .after(is_lost)
+        }
+    });
+
     let text =
         format!("{} is not promoted, because newer data may exist: {}", data.id, states.join("; "));
-    Some(Problem::new(
-        Code::DataOutdated,
-        &data.id,
-        text,
-        format!("{first}. Only if the newer data is lost permanently, {last}"),
-    ))
+    let nodes = data.copies.iter().map(|copy| &copy.node);
+    Some(Problem::new(Code::DataOutdated, &data.id, text, steps).with_nodes(nodes))
 }
 
 #[cfg(test)]

@@ -6,55 +6,65 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_api::observation::{Check, Need, Outcome};
 use crm_core::Score;
 use crm_core::alerts;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::{RscIx, View as _};
 
 use super::agents::{is_candidate, is_missing, primitives};
 use super::resources::is_enabled;
-use super::{Assessment, Code, Occurrence, Problem, Scope};
+use super::{Assessment, Code, Occurrence, Problem, Scope, steps};
 use crate::describe::node_list;
 use crate::service::Observed;
 use crate::service::readiness::{Defect, Difference, Readiness, Variant};
 
-/// Adds the problems in the members' reports.
-pub(super) fn check(assessment: &Assessment, observed: &Observed, problems: &mut Vec<Problem>) {
-    check_observers(observed, problems);
-    check_witness(observed, problems);
+/// The problems in the members' reports.
+pub(super) fn check(
+    assessment: &Assessment,
+    observed: &Observed,
+    known: &[Problem],
+) -> Vec<Problem> {
+    let mut problems = check_observers(observed);
+    problems.extend(check_witness(observed));
 
     let Readiness { defects, differences, .. } = Readiness::new(&assessment.cib, observed);
     let (alert_defects, defects): (Vec<_>, Vec<_>) =
         defects.into_iter().partition(|defect| defect.check.need == Need::Alert);
-    check_alerts(assessment, observed, &alert_defects, problems);
-
-    check_certificates(observed, &defects, problems);
+    problems.extend(check_alerts(assessment, observed, &alert_defects));
+    problems.extend(check_certificates(observed, &defects));
 
     if defects.is_empty() && differences.is_empty() {
-        return;
+        return problems;
     }
 
     let placement = Placement { assessment, primitives: primitives(&assessment.cluster) };
-    for defect in &defects {
-        report_defect(&placement, defect, problems);
-    }
+    problems.extend(defects.iter().filter_map(|defect| defect_problem(&placement, defect, known)));
     problems.extend(
         differences.iter().filter_map(|difference| difference_problem(&placement, difference)),
     );
+    problems
 }
 
 /// Reports the errors that the members' observers have run into.
-fn check_observers(observed: &Observed, problems: &mut Vec<Problem>) {
+fn check_observers(observed: &Observed) -> Vec<Problem> {
+    let mut problems = Vec::new();
     for (node, report) in &observed.reports {
         for error in &report.errors {
             let text = format!("on {node}, {error}");
-            let help = format!(
-                "check the memory, the process limit and the disks of {node}; 'crm corosync log' there shows the daemon's log"
-            );
-            problems.push(Problem::new(Code::ObserverFailed, node, text, help));
+            let check = Step::manual(format!(
+                "check the memory, the process limit and the disks of {node}"
+            ));
+            problems.push(Problem::new(
+                Code::ObserverFailed,
+                node,
+                text,
+                [check, steps::log().on(node)],
+            ));
         }
     }
+    problems
 }
 
 /// Reports each faulty state of the witness once, with the nodes that see it.
-fn check_witness(observed: &Observed, problems: &mut Vec<Problem>) {
+fn check_witness(observed: &Observed) -> Vec<Problem> {
     let mut nodes_by_state: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (node, report) in &observed.reports {
         if let Some(state) = &report.witness {
@@ -62,12 +72,14 @@ fn check_witness(observed: &Observed, problems: &mut Vec<Problem>) {
         }
     }
 
+    let mut problems = Vec::new();
     for (state, nodes) in nodes_by_state {
-        let nodes = node_list(nodes, ", ");
-        let text = format!("quorum device {state} (on {nodes})");
-        let help = format!("'crm corosync status qdevice' on {nodes} shows its state");
-        problems.push(Problem::new(Code::QuorumDevice, "", text, help));
+        let text = format!("quorum device {state} (on {})", node_list(nodes.clone(), ", "));
+        let status =
+            Step::inspect("crm corosync status qdevice", "shows its state").on_each(nodes.clone());
+        problems.push(Problem::new(Code::QuorumDevice, "", text, [status]).with_nodes(nodes));
     }
+    problems
 }
 
 /// Reports the alerts and notifications that cannot be sent, unless they have been removed from the configuration.
@@ -75,8 +87,7 @@ fn check_alerts(
     assessment: &Assessment,
     observed: &Observed,
     defects: &[Defect<'_>],
-    problems: &mut Vec<Problem>,
-) {
+) -> Vec<Problem> {
     let recipients = alerts::all(&assessment.cib, assessment.cluster.now);
     let is_configured = |id: &String| recipients.iter().any(|recipient| recipient.id == *id);
 
@@ -92,20 +103,30 @@ fn check_alerts(
         }
     }
 
+    let mut problems = Vec::new();
     for (reason, nodes) in nodes_by_reason {
-        let text = format!("alerts cannot be sent from {}: {reason}", node_list(nodes, ", "));
-        let help = "install or repair the program, or delete the alert; 'crm configure show type:alert' lists them";
-        problems.push(Problem::new(Code::AlertFailed, "", text, help));
+        let text =
+            format!("alerts cannot be sent from {}: {reason}", node_list(nodes.clone(), ", "));
+        let steps = [
+            Step::manual("install or repair the program, or delete the alert"),
+            Step::inspect("crm configure show type:alert", "lists them"),
+        ];
+        problems.push(Problem::new(Code::AlertFailed, "", text, steps).with_nodes(nodes));
     }
 
     for (_, text) in observed.bulletin.undelivered.iter().filter(|(id, _)| is_configured(id)) {
-        let help = "repair or remove the recipient; waiting messages are retried, and 'crm cluster notify test' sends a new one";
-        problems.push(Problem::new(Code::AlertFailed, "", text, help));
+        let steps = [
+            Step::manual("repair or remove the recipient; waiting messages are retried"),
+            Step::inspect("crm cluster notify test", "sends a new one"),
+        ];
+        problems.push(Problem::new(Code::AlertFailed, "", text, steps));
     }
+    problems
 }
 
 /// Mentions the certificates that are valid on no node. A takeover would change nothing, so they are no defects.
-fn check_certificates(observed: &Observed, defects: &[Defect<'_>], problems: &mut Vec<Problem>) {
+fn check_certificates(observed: &Observed, defects: &[Defect<'_>]) -> Vec<Problem> {
+    let mut problems = Vec::new();
     let mut mentioned: BTreeSet<&str> =
         defects.iter().map(|defect| defect.check.subject.as_str()).collect();
     let checks = observed.reports.values().flat_map(|report| &report.checks);
@@ -116,40 +137,42 @@ fn check_certificates(observed: &Observed, defects: &[Defect<'_>], problems: &mu
             && mentioned.insert(&check.subject)
         {
             let text = format!("{reason}, and {id} uses it");
-            let help = "renew it on every node, and reload the server";
-            problems.push(Problem::new(Code::CertificateExpired, id, text, help));
+            let step = Step::manual("renew it on every node, and reload the server");
+            problems.push(Problem::new(Code::CertificateExpired, id, text, [step]));
         }
     }
+    problems
 }
 
 /// Reports what a node lacks. What a resource needs only matters if the cluster may start the resource there.
-fn report_defect(placement: &Placement<'_>, defect: &Defect<'_>, problems: &mut Vec<Problem>) {
+fn defect_problem(
+    placement: &Placement<'_>,
+    defect: &Defect<'_>,
+    known: &[Problem],
+) -> Option<Problem> {
     let node = defect.node;
     if defect.check.need == Need::Import {
         let text = format!("on {node}, {}", defect.reason);
-        problems.push(Problem::new(Code::ImportOutdated, node, text, defect.remedy()));
-        return;
+        let rename = Step::manual("rename the file").provided("it is no longer used");
+        return Some(Problem::new(Code::ImportOutdated, node, text, [defect.remedy(), rename]));
     }
 
     let resources = placement.startable_resources(defect.check, node);
-    let Some(&first) = resources.first() else { return };
+    let &first = resources.first()?;
 
     if defect.check.need == Need::Agent {
-        let has_failed_probe = problems.iter().any(|problem| {
+        let has_failed_probe = known.iter().any(|problem| {
             problem.code == Code::ProbeFailed && problem.is_about(Scope::Resource, first)
         });
-        if !has_failed_probe {
-            problems.push(is_missing(first, &defect.check.subject, vec![node]));
-        }
-        return;
+        return (!has_failed_probe).then(|| is_missing(first, &defect.check.subject, &[node]));
     }
 
     let statement = format!("not ready for {}: {}", node_list(resources, ", "), defect.reason);
     let text = format!("{node} is {statement}");
-    let help = format!("{}; 'crm cluster health' checks again", defect.remedy());
-    let problem = Problem::new(Code::NodeNotReady, first, text, help);
+    let problem =
+        Problem::new(Code::NodeNotReady, first, text, [defect.remedy(), steps::check_again()]);
     let occurrence = Some(Occurrence { node: node.into(), statement });
-    problems.push(Problem { node: Some(node.into()), occurrence, ..problem });
+    Some(Problem { occurrence, ..problem.with_nodes([node]) })
 }
 
 /// The problem for something that differs between the nodes. Only nodes that may start its resources are compared.
@@ -180,10 +203,9 @@ fn difference_problem(placement: &Placement<'_>, difference: &Difference<'_>) ->
             .collect();
         format!("{subject}, which {id} uses, differs between the nodes: {}", variants.join("; "))
     };
-    let help = format!(
-        "make it equal; if the difference is intended, run 'crm resource meta {id} set readiness-checks presence'"
-    );
-    Some(Problem::new(Code::ServiceFilesDiffer, id, text, help))
+    let accept = Step::repair(format!("crm resource meta {id} set readiness-checks presence"));
+    let steps = [Step::manual("make it equal"), accept.provided("the difference is intended")];
+    Some(Problem::new(Code::ServiceFilesDiffer, id, text, steps))
 }
 
 /// Decides where the cluster may start a primitive.

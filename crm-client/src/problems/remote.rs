@@ -2,11 +2,12 @@
 
 use std::fmt;
 
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{Code, Problem};
+use super::{Code, Problem, steps};
 use crate::describe::configured_role;
 
 /// How a node that is not a member is attached to the cluster.
@@ -102,27 +103,23 @@ pub(super) fn offline(cluster: &Cluster, node: NodeIx) -> Option<Problem> {
         return None;
     }
     let name = &*cluster[node].name;
-    let was_fenced = cluster[node].remote_was_fenced;
-    let (text, help) = match Attachment::of(cluster, node)?.failure {
-        Some(reason) => (
-            format!("{name} is offline: {reason}"),
-            format!(
-                "check the remote daemon on {name}, its key and its port; 'crm why {name}' has the details"
-            ),
-        ),
-        None => (
-            format!("{name} is offline: its remote connection is not running"),
-            format!("'crm why {name}' has the details"),
-        ),
-    };
-    let (text, help) = match was_fenced {
-        true => (
-            format!("{text}; it has been fenced"),
-            format!("power {name} on if it is off; otherwise {help}"),
-        ),
-        false => (text, help),
-    };
-    Some(Problem::new(Code::NodeOffline, name, text, help))
+    let failure = Attachment::of(cluster, node)?.failure;
+    let reason = failure.as_deref().unwrap_or("its remote connection is not running");
+    let mut text = format!("{name} is offline: {reason}");
+
+    let mut steps = Vec::new();
+    if cluster[node].remote_was_fenced {
+        text += "; it has been fenced";
+        steps.push(Step::manual(format!("power {name} on if it is off")));
+    }
+    if failure.is_some() {
+        steps
+            .push(Step::manual(format!("check the remote daemon on {name}, its key and its port")));
+    }
+    steps.push(steps::why(name));
+
+    let problem = Problem::new(Code::NodeOffline, name, text, steps);
+    Some(Problem { quotes_reasons: failure.is_some(), ..problem })
 }
 
 #[cfg(test)]

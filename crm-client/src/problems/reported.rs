@@ -1,210 +1,270 @@
-//! The code, the subject and the advice for each problem that a daemon reports.
+//! The code, the subject and the steps for each problem that a daemon reports.
 
-use crm_api::proto::{StateReply, TroubleReport};
-use crm_api::trouble::{Trouble, clearstate};
+use crm_api::proto::StateReply;
+use crm_api::trouble::Trouble;
+use crm_core::scalar::step::Step;
 
-use super::{Code, Problem, conditions};
-
-pub(super) const WATCH: &str = "'crm status --watch' shows the progress";
-const LOG: &str = "'crm corosync log' shows the daemon's log";
-const START_OTHERS: &str = "start the offline nodes: 'crm cluster start' on each of them. If they are all powered \
-                            off, 'crm cluster continue' continues without them";
-/// A node behind a broken link looks as if it were off.
-pub(super) const CHECK_NETWORK: &str =
-    "check the network and the firewalls (by default UDP ports 5405 to 5412)";
-const MAKE_ROOM: &str = "free space on that disk; check it with 'df /var/lib/crm' and 'df -i /var/lib/crm' on that node";
-const DEFINE_DEVICE: &str =
-    "define a fencing device, then 'crm configure property stonith-enabled=true'";
+use super::steps::{
+    check_network, confirm_off, enable_fencing, log, restart_daemon, start_daemon, watch,
+};
+use super::{Assessment, Code, NO_SUBJECT, Problem, conditions, fencing};
 
 /// Whether a node is offline although it is a member of Corosync's ring, and thus powered on.
 pub fn runs_only_corosync(state: &StateReply, node: &str) -> bool {
     state.typed_troubles().contains(&Trouble::OnlyCorosync { node: node.into() })
 }
 
-pub(super) fn reported(state: &StateReply, report: &TroubleReport) -> Problem {
-    let trouble = report.trouble();
-    let (code, subject, help) = classify(&trouble, &state.local_node);
-    // A node on which Corosync runs must not be confirmed as off, which the second sentence of these suggests.
-    if let Trouble::MayHaveCommits { nodes }
-    | Trouble::LimitedChanges { nodes }
-    | Trouble::LostCopy { nodes }
-    | Trouble::AwaitsStopped { nodes }
-    | Trouble::UnpromotedAlone { nodes, .. }
-    | Trouble::StartedAlone { nodes } = &trouble
-        && let Some(powered) = nodes.iter().find(|node| runs_only_corosync(state, node))
-    {
-        let first = report.text.split(". ").next().unwrap_or_default();
-        return Problem::new(code, subject, first, start_on_corosync(powered));
+pub(super) fn reported(assessment: &Assessment, state: &StateReply, trouble: &Trouble) -> Problem {
+    if let Some(problem) = conditions::problem(assessment, state, trouble) {
+        return problem;
     }
-    conditions::with_details(Problem::new(code, subject, &report.text, help), trouble)
+
+    let (code, subject, steps) = classify(assessment, state, trouble);
+    if code == Code::NodeUnclean
+        && let Some(problem) = fencing::awaits_operator(assessment, Some(state), subject)
+    {
+        return problem;
+    }
+
+    let problem = Problem::new(code, subject, trouble.statement(), steps);
+    let named = trouble.nodes();
+    let nodes = if named.is_empty() { problem.nodes } else { named };
+    Problem { nodes, related: trouble.resources(), ..problem }
 }
 
-fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String) {
+fn classify<'a>(
+    assessment: &Assessment,
+    state: &'a StateReply,
+    trouble: &'a Trouble,
+) -> (Code, &'a str, Vec<Step>) {
     use Trouble as T;
+    let local = state.local_node.as_str();
     let first = |names: &'a [String]| names.first().map_or(local, String::as_str);
-    let unresponsive = |node: &'a str| {
-        (Code::NodeUnresponsive, node, format!("run 'crm cluster restart' on {node}"))
-    };
+    let unresponsive =
+        |node: &'a str| (Code::NodeUnresponsive, node, vec![restart_daemon().on(node)]);
+    let cluster_wide = |code, steps| (code, NO_SUBJECT, steps);
+
     match trouble {
-        T::NoQuorum { .. } => {
-            (Code::NoQuorum, "", format!("{START_OTHERS}. If they are running, {CHECK_NETWORK}"))
+        T::NoQuorum { .. } => cluster_wide(Code::NoQuorum, regain_quorum(state)),
+        T::NeedsDaemon { nodes } => {
+            let restart = restart_daemon().on_each(nodes);
+            cluster_wide(Code::NoQuorum, [vec![restart], regain_quorum(state)].concat())
         }
-        T::NeedsDaemon { .. } => (Code::NoQuorum, "", START_OTHERS.into()),
         T::QuorumDevice { .. } => {
-            (Code::QuorumDevice, "", "'crm corosync status qdevice' shows its state".into())
+            let status = Step::inspect("crm corosync status qdevice", "shows its state");
+            cluster_wide(Code::QuorumDevice, vec![status])
         }
-        T::Refused { node, .. } => {
-            let help = format!(
-                "if {node} runs no services, run 'crm cluster stop' there, and upgrade it. Otherwise install 0.5 on the \
-                 nodes that run a later release, and then on {node}"
-            );
-            (Code::NodeRefused, node, help)
-        }
+        T::Refused { node, .. } => (Code::NodeRefused, node, upgrade(node)),
         T::TooSlow => unresponsive(local),
         T::Hangs { node } => unresponsive(node),
         T::WaitingForDaemon { nodes } => unresponsive(first(nodes)),
-        T::WaitingForNodes { nodes } => (Code::NodeOffline, first(nodes), LOG.into()),
+        T::WaitingForNodes { nodes } => (Code::NodeOffline, first(nodes), vec![log()]),
         T::OnlyCorosync { node } => (Code::NodeOffline, node, start_on_corosync(node)),
         T::Restarts { node, .. } => {
-            (Code::NodeJoining, node, "if it does not come back: 'crm cluster start' there".into())
+            let start = start_daemon().on(node).provided("it does not come back");
+            (Code::NodeJoining, node, vec![start, confirm_off(node).provided("it has failed")])
         }
         T::OwnDisk { node, .. } | T::Disk { node, .. } | T::SilentDisk { node } => {
-            let help = format!(
-                "check the file system of /var/lib/crm on {node} with dmesg and df; 'crm node standby {node}' moves its resources away, unless they cannot stop there: then power it off"
-            );
-            (Code::DiskFailed, node, help)
+            (Code::DiskFailed, node, leave_failed_disk(node))
         }
-        T::DiskFull { node } => (Code::DiskFailed, node, MAKE_ROOM.into()),
-        T::SecretNotStored { node, .. } => (Code::DiskFailed, node, "check /var/lib/crm/secrets there with 'df' and 'dmesg'. Its agents get the new value meanwhile, and the write is repeated".into()),
-        T::DiskLow { node, .. } => (Code::DiskLow, node, MAKE_ROOM.into()),
-        T::Provisional { .. } => (
-            Code::ConfigurationProvisional,
-            "",
-            "they become final when the nodes that are offline or have a failed disk store them too".into(),
-        ),
+        T::DiskFull { node } => (Code::DiskFailed, node, make_room(node)),
+        T::SecretNotStored { node, .. } => {
+            let check =
+                Step::manual(format!("check /var/lib/crm/secrets on {node} with df and dmesg"));
+            let meanwhile =
+                Step::remark("its agents get the new value meanwhile, and the write is repeated");
+            (Code::DiskFailed, node, vec![check, meanwhile])
+        }
+        T::DiskLow { node, .. } => (Code::DiskLow, node, make_room(node)),
+        T::Provisional { .. } => {
+            let remark = "they become final when the nodes that are offline or have a failed disk store them too";
+            cluster_wide(Code::ConfigurationProvisional, vec![Step::remark(remark)])
+        }
         T::Twin { node } => {
-            let help = "power off the machine on which 'crm status' says that it is refused as a copy";
-            (Code::NodeDuplicated, node, help.into())
+            let work = "power off the machine whose status says that it is refused as a copy";
+            (Code::NodeDuplicated, node, vec![Step::manual(work)])
         }
         T::Copy { node } => {
-            let help = format!(
-                "power this machine off. If it is to replace the other {node}, power that one off, point the fence devices to this one, and run 'crm cluster restart' here"
-            );
-            (Code::NodeDuplicated, node, help)
+            let preparation = "power that one off and point the fence devices to this one";
+            let replace = Step::destructive("crm cluster restart", preparation)
+                .provided(format!("it is to replace the other {node}"));
+            (Code::NodeDuplicated, node, vec![Step::manual("power this machine off"), replace])
         }
-        T::FilesDiffer { node, .. } => (
-            Code::FilesDiffer,
-            node,
-            "make the same change on all nodes, then run 'crm corosync reload'".into(),
-        ),
+        T::FilesDiffer { node, .. } => {
+            let reload =
+                Step::repair("crm corosync reload").after("make the same change on all nodes");
+            (Code::FilesDiffer, node, vec![reload])
+        }
         T::CibReplaced { node, path } => {
-            let help = format!(
-                "to use the file, run 'crm configure load xml replace {path}' on {node}. Then delete it, unless you are returning to Pacemaker"
-            );
-            (Code::FilesDiffer, node, help)
+            let command = format!("crm configure load xml replace {path}");
+            let load =
+                Step::destructive(command, "if the file is to replace the configuration").on(node);
+            let delete = Step::manual("delete the file, unless you are returning to Pacemaker");
+            (Code::FilesDiffer, node, vec![load, delete])
         }
         T::InternalError { node, .. } => {
-            let help = format!(
-                "on {node}, save the output of 'crm corosync log' for a bug report, then run 'crm cluster restart'"
-            );
-            (Code::InternalError, node, help)
+            let restart = restart_daemon().on(node).after("save that for a bug report");
+            (Code::InternalError, node, vec![log().on(node), restart])
         }
         T::MayHaveCommits { nodes } | T::LimitedChanges { nodes } | T::LostCopy { nodes } => {
-            let help =
-                format!("run 'crm cluster start' on {}, or {}", nodes.join(", "), confirm(nodes));
-            (Code::ConfigurationReadOnly, "", help)
+            let steps =
+                bring_back_or_confirm(state, nodes, start_daemon().on_each(nodes), "it is lost");
+            cluster_wide(Code::ConfigurationReadOnly, steps)
         }
         T::TooFewDisks => {
-            let help = "repair the failed disks, or run 'crm cluster start' on a node whose disk works";
-            (Code::ConfigurationReadOnly, "", help.into())
+            let work = "repair the failed disks, or start the cluster on a node whose disk works";
+            cluster_wide(Code::ConfigurationReadOnly, vec![Step::manual(work)])
         }
-        T::LostCopies => (Code::ConfigurationReadOnly, "", LOG.into()),
-        T::NotStopped { resources } => (Code::ResourceMultipleActive, first(resources), LOG.into()),
-        T::NothingPrevents | T::FencingOff => (Code::FencingDisabled, "", DEFINE_DEVICE.into()),
-        T::NeedsFencing => (Code::ResourcesNotManaged, "", DEFINE_DEVICE.into()),
-        T::SchedulerFailed { .. } => (Code::ResourcesNotManaged, "", LOG.into()),
+        T::LostCopies => cluster_wide(Code::ConfigurationReadOnly, accept_damaged_copy()),
+        T::NotStopped { resources } => {
+            (Code::ResourceMultipleActive, first(resources), vec![log()])
+        }
+        T::NothingPrevents | T::FencingOff => {
+            cluster_wide(Code::FencingDisabled, vec![enable_fencing()])
+        }
+        T::NeedsFencing => cluster_wide(Code::ResourcesNotManaged, vec![enable_fencing()]),
+        T::SchedulerFailed { .. } => cluster_wide(Code::ResourcesNotManaged, vec![log()]),
         T::CannotBeFenced { node, .. } => {
-            let help = format!(
-                "repair the device, or power the node off yourself and confirm that: 'crm node clearstate {node}'. \
-                 If only a test has failed, repeat it after the repair"
-            );
-            (Code::FencingFailed, node, help)
+            (Code::FencingFailed, node, after_failed_fencing(assessment, node))
         }
-        T::NotFenced { node } => (Code::FencingFailed, node, START_OTHERS.into()),
+        T::NotFenced { node } => (Code::FencingFailed, node, regain_quorum(state)),
         T::IgnoresSbd { node, .. } => {
-            let help = format!(
-                "on {node}, check SBD_DEVICE and the watchdog with 'crm sbd status', then run 'crm cluster restart'"
-            );
-            (Code::NodeNotFenceable, node, help)
+            let status =
+                Step::inspect("crm sbd status", "shows SBD_DEVICE and the watchdog").on(node);
+            let restart = restart_daemon().on(node).after("correct them");
+            (Code::NodeNotFenceable, node, vec![status, restart])
         }
         T::HeldUnmanaged { node, .. } => {
-            let help = format!(
-                "run 'crm cluster start' on {node}. Only if it has failed, {}",
-                confirm(std::slice::from_ref(node))
-            );
-            (Code::FencingUnconfirmed, node, help)
+            let confirm = confirm_off(node).provided("it has failed");
+            (Code::FencingUnconfirmed, node, vec![start_daemon().on(node), confirm])
         }
-        T::Unconfirmed { node }
-        | T::HeldByFailedStop { node, .. } => {
-            (Code::FencingUnconfirmed, node, confirm(std::slice::from_ref(node)))
+        T::Unconfirmed { node } | T::HeldByFailedStop { node, .. } => {
+            (Code::FencingUnconfirmed, node, vec![confirm_off(node)])
         }
-        T::StartedAlone { nodes } | T::AwaitsStopped { nodes } | T::UnpromotedAlone { nodes, .. } => {
-            let help = format!(
-                "if {} is running, {CHECK_NETWORK}; otherwise {}",
-                nodes.join(", "),
-                confirm(nodes)
-            );
-            (Code::FencingUnconfirmed, first(nodes), help)
+        T::StartedAlone { nodes }
+        | T::AwaitsStopped { nodes }
+        | T::UnpromotedAlone { nodes, .. } => {
+            let network = check_network().provided(format!("{} is running", nodes.join(", ")));
+            let steps =
+                bring_back_or_confirm(state, nodes, network, "you have to continue without it");
+            (Code::FencingUnconfirmed, first(nodes), steps)
         }
         T::FencingContinues { node, .. } => {
-            let help = format!("if it keeps failing, {}", confirm(std::slice::from_ref(node)));
-            (Code::NodeUnclean, node, help)
+            (Code::NodeUnclean, node, vec![confirm_off(node).provided("it keeps failing")])
         }
-        T::NotYetFenced { node }
-        | T::Leased { node }
-        | T::BeingFenced { node, .. } => (Code::NodeUnclean, node, WATCH.into()),
+        T::NotYetFenced { node } | T::Leased { node } | T::BeingFenced { node, .. } => {
+            (Code::NodeUnclean, node, vec![watch()])
+        }
         T::DeviceDisproved { device, node } => {
-            let help = format!(
-                "correct the outlet or machine name that {device} has for {node}; then put {node} in standby, and run \
-                 'crm cluster fence-test --for-real {node}' on another node"
-            );
-            (Code::FenceDeviceFailed, device, help)
+            (Code::FenceDeviceFailed, device, correct_outlet(device, node))
         }
-        T::OwnWatchdog { .. } | T::NoWatchdog { .. } | T::IdleWatchdogs => {
-            (Code::Watchdog, "", "'crm sbd status' shows the watchdog settings".into())
+        T::OwnWatchdog { .. } => cluster_wide(Code::Watchdog, vec![show_watchdog()]),
+        T::NoWatchdog { node } => {
+            let status = Step::inspect("crm status", "shows the reason").on(node);
+            cluster_wide(Code::Watchdog, vec![status, show_watchdog()])
+        }
+        T::IdleWatchdogs => {
+            let vote = Step::manual("add a third vote, such as a witness");
+            cluster_wide(Code::Watchdog, vec![vote, show_watchdog()])
         }
         T::MixedQuorum { .. } => {
-            let help = "make the section quorum of cluster.conf equal on all nodes, and run 'crm cluster restart' \
-                        on each";
-            (Code::DaemonWarning, "", help.into())
+            let members = state.members.iter().map(|member| &member.name);
+            let restart = restart_daemon()
+                .on_each(members)
+                .after("make the section quorum of cluster.conf equal on all nodes");
+            cluster_wide(Code::DaemonWarning, vec![restart])
         }
-        T::Condition { resource, severity, advice, .. } => {
-            let help = if advice.is_empty() { "it ends when the agent no longer reports it" } else { advice };
-            (conditions::code_of(*severity), resource, help.into())
-        }
-        T::Other(_) => (Code::DaemonWarning, "", LOG.into()),
+        T::Condition { .. } | T::Other(_) => cluster_wide(Code::DaemonWarning, vec![log()]),
     }
 }
 
-fn confirm(nodes: &[String]) -> String {
-    format!("power {} off, then run {}", nodes.join(", "), clearstate(nodes))
-}
-
-fn start_on_corosync(node: &str) -> String {
-    format!(
-        "run 'crm cluster start' on {node}, or 'crm cluster import --keep-corosync' if it still uses Pacemaker"
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_node_that_starts_alone_suspects_the_network_before_it_advises_a_power_off() {
-        let (_, _, help) = classify(&Trouble::StartedAlone { nodes: vec!["n1".into()] }, "n2");
-
-        let (before, _) = help.split_once("power n1 off").unwrap();
-        assert!(before.contains("firewalls") && before.contains("5405"), "{help}");
+fn regain_quorum(state: &StateReply) -> Vec<Step> {
+    let offline = state.members.iter().filter(|member| !member.online);
+    let start = start_daemon().on_each(offline.map(|member| &member.name));
+    let network = check_network().provided("the other nodes are running");
+    if start.nodes.is_empty() {
+        return vec![network];
     }
+
+    let continue_alone =
+        Step::destructive("crm cluster continue", "only if they are all powered off")
+            .which("continues without them");
+    vec![start, network, continue_alone]
+}
+
+/// `bring_back`, and else the confirmation that each node is off. A node on which Corosync runs is not off.
+fn bring_back_or_confirm(
+    state: &StateReply,
+    nodes: &[String],
+    bring_back: Step,
+    condition: &str,
+) -> Vec<Step> {
+    if let Some(powered) = nodes.iter().find(|node| runs_only_corosync(state, node)) {
+        return start_on_corosync(powered);
+    }
+
+    let mut steps = vec![bring_back];
+    steps.extend(nodes.iter().map(|node| confirm_off(node).provided(condition)));
+    steps
+}
+
+fn start_on_corosync(node: &str) -> Vec<Step> {
+    let import = Step::repair("crm cluster import --keep-corosync").on(node);
+    vec![start_daemon().on(node), import.provided("it still uses Pacemaker")]
+}
+
+fn upgrade(node: &str) -> Vec<Step> {
+    let stop = Step::repair("crm cluster stop").on(node).which("lets you upgrade it");
+    let otherwise =
+        format!("otherwise install 0.5 on the nodes that run a later release, and then on {node}");
+    vec![stop.provided(format!("{node} runs no services")), Step::manual(otherwise)]
+}
+
+fn leave_failed_disk(node: &str) -> Vec<Step> {
+    vec![
+        Step::manual(format!("check the file system of /var/lib/crm on {node} with dmesg and df")),
+        Step::repair(format!("crm node standby {node}")).which("moves its resources away"),
+        Step::manual("power it off").provided("they cannot stop there"),
+    ]
+}
+
+fn make_room(node: &str) -> Vec<Step> {
+    vec![
+        Step::manual("free space on that disk"),
+        Step::inspect("df /var/lib/crm", "shows the free space").on(node),
+        Step::inspect("df -i /var/lib/crm", "shows the free inodes").on(node),
+    ]
+}
+
+fn accept_damaged_copy() -> Vec<Step> {
+    let accept = Step::destructive("touch /var/lib/crm/cib/accept", "compare that with a backup")
+        .which("accepts it at the next start of the daemon")
+        .with_warning("newer commits are lost");
+    vec![Step::inspect("crm configure show", "shows what remains"), accept, log()]
+}
+
+/// A node that is in order does not have to be fenced, so the attempt was a test or an administrator's request.
+fn after_failed_fencing(assessment: &Assessment, node: &str) -> Vec<Step> {
+    let cluster = &*assessment.cluster;
+    let is_in_order = cluster
+        .node_named(node)
+        .is_some_and(|index| cluster[index].online && !cluster[index].unclean);
+
+    let mut steps =
+        vec![Step::manual("repair the device"), confirm_off(node).provided("that is not possible")];
+    if is_in_order {
+        steps.insert(1, Step::manual("repeat the test").provided("only a test has failed"));
+    }
+    steps
+}
+
+fn correct_outlet(device: &str, node: &str) -> Vec<Step> {
+    let correct = format!("correct the outlet or machine name that {device} has for {node}");
+    let preparation = format!("put {node} in standby and log in to another node");
+    let test = Step::destructive(format!("crm cluster fence-test --for-real {node}"), preparation);
+    vec![Step::manual(correct), test]
+}
+
+fn show_watchdog() -> Step {
+    Step::inspect("crm sbd status", "shows the watchdog settings")
 }

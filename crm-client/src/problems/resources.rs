@@ -6,6 +6,7 @@ use crm_core::Score;
 use crm_core::explain::{self, ResourceReport};
 use crm_core::model::status::history::base;
 use crm_core::scalar::is_true;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::input::failcount;
 use crm_core::scheduler::model::{
     Cause, HistoryOp, NodeIx, Resource, Role, RscIx, Task, View as _,
@@ -14,8 +15,8 @@ use crm_core::transition::OpKey;
 use crm_language::vocabulary::boolean;
 
 use super::remote::{awaits_guest, connects_offline_node};
-use super::reported::WATCH;
-use super::{Assessment, Code, Daemon, Problem, Severity};
+
+use super::{Assessment, Code, Daemon, Problem, Severity, steps};
 use crate::describe::{self, node_list};
 use crate::describe::{configured_role, printable_id};
 
@@ -37,7 +38,9 @@ struct FailCounts {
     banned: BTreeSet<NodeIx>,
 }
 
-pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Problem>) {
+pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, known: &[Problem]) -> Vec<Problem> {
+    let mut all = Vec::new();
+    let unconfirmed = known.iter().find(|problem| problem.code == Code::FencingUnconfirmed);
     let holds = daemon.into_iter().flat_map(Daemon::holds);
     let held: BTreeSet<String> = holds.flat_map(|(_, resources)| resources).collect();
     let cluster = &*it.cluster;
@@ -68,31 +71,34 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Prob
             if problem.as_ref().is_none_or(|problem| problem.severity != Severity::Critical) {
                 bans.extend(service.unlisted_failures());
             }
-            all.extend(problem);
+            all.extend(problem.map(|problem| held_back(problem, unconfirmed)));
         }
         all.extend(cluster.descendants(top).into_iter().filter_map(|rsc| excess(it, rsc)));
         // A clone that runs nowhere has been reported already.
         if all[before..].iter().all(|problem| problem.code == Code::CloneDegraded) {
-            let unpromoted = promotion(it, top, all);
-            all.extend(unpromoted);
+            all.extend(promotion(it, top, known).map(|problem| held_back(problem, unconfirmed)));
         }
         all.extend(maintenance(it, top).filter(|_| !cluster.options.maintenance));
     }
-    held_back(all);
-    failed_operations(it, all);
+    all.extend(failed_operations(it));
     all.extend(bans);
+    all
 }
 
 /// The scheduler plans starts that the daemon withholds until a node is confirmed to be off.
-fn held_back(all: &mut [Problem]) {
-    let unconfirmed = all.iter().find(|problem| problem.code == Code::FencingUnconfirmed);
-    let Some(cause) = unconfirmed.cloned() else { return };
+fn held_back(problem: Problem, unconfirmed: Option<&Problem>) -> Problem {
+    let Some(cause) = unconfirmed.filter(|_| problem.code == Code::ResourceStarting) else {
+        return problem;
+    };
+
+    let name = problem.subject.as_deref().unwrap_or_default();
     let node = cause.subject.as_deref().unwrap_or_default();
-    for problem in all.iter_mut().filter(|problem| problem.code == Code::ResourceStarting) {
-        let name = problem.subject.clone().unwrap_or_default();
-        let text = format!("{name} is down while {node} has not been confirmed to be off");
-        *problem = Problem::new(Code::ResourceStopped, &name, text, cause.help.as_str());
-        problem.cause = Some(super::Cause::of(&cause));
+    let text = format!("{name} is down while {node} has not been confirmed to be off");
+    let stopped = Problem::new(Code::ResourceStopped, name, text, cause.steps.clone());
+    Problem {
+        cause: Some(super::Cause::of(cause)),
+        quotes_reasons: false,
+        ..stopped.with_nodes(&cause.nodes)
     }
 }
 
@@ -130,9 +136,12 @@ pub(super) fn is_enabled(it: &Assessment, rsc: RscIx) -> bool {
         && !it.cluster.options.stop_all
 }
 
-fn names(it: &Assessment, nodes: impl IntoIterator<Item = NodeIx>) -> String {
-    let names: BTreeSet<&str> = nodes.into_iter().map(|node| &*it.cluster[node].name).collect();
-    node_list(names, ", ")
+fn names(it: &Assessment, nodes: impl IntoIterator<Item = NodeIx>) -> BTreeSet<&str> {
+    nodes.into_iter().map(|node| &*it.cluster[node].name).collect()
+}
+
+fn list(nodes: &BTreeSet<&str>) -> String {
+    node_list(nodes.iter().copied(), ", ")
 }
 
 impl Service<'_> {
@@ -142,14 +151,15 @@ impl Service<'_> {
         if self.leaves.iter().any(|&leaf| cluster[leaf].blocked) {
             let text =
                 format!("{name} is blocked: the cluster stopped managing it after a failure");
-            let help = format!("repair it, then 'crm resource cleanup {}'", base(name));
-            return Some(Problem::new(Code::ResourceBlocked, name, text, help));
+            let cleanup = steps::cleanup(base(name)).after("repair it");
+            return Some(Problem::new(Code::ResourceBlocked, name, text, [cleanup]));
         }
         for &leaf in self.leaves.iter().filter(|&&l| cluster[l].partial_migration.is_none()) {
             let nodes = working_on(it, leaf);
             if nodes.len() > 1 {
-                let text = format!("{name} is active on more than one node: {}", names(it, nodes));
-                return Some(self.explained(Code::ResourceMultipleActive, text));
+                let nodes = names(it, nodes);
+                let text = format!("{name} is active on more than one node: {}", list(&nodes));
+                return Some(self.explained(Code::ResourceMultipleActive, text).with_nodes(nodes));
             }
         }
         let should_run = |leaf: &RscIx| is_enabled(it, *leaf) && cluster[*leaf].managed;
@@ -164,30 +174,36 @@ impl Service<'_> {
             let text = match absent.is_empty() {
                 true => format!("{name} does not run, and is not started while it is unmanaged"),
                 false => format!(
-                    "{name} may still be running on {absent}, and is not recovered while it is unmanaged"
+                    "{name} may still be running on {}, and is not recovered while it is unmanaged",
+                    list(&absent)
                 ),
             };
             let is_missed = self.leaves.iter().any(|&leaf| is_enabled(it, leaf));
             if is_missed && absent.is_empty() && self.is_released() {
                 let top = &cluster[cluster.top_of(self.leaves[0])].xml_id;
-                let help = format!(
-                    "'crm resource manage {top}' starts it, and 'crm resource stop {name}' keeps it off"
-                );
-                return Some(Problem::new(Code::ResourceLeftStopped, name, text, help));
+                let start = Step::repair(format!("crm resource manage {top}")).which("starts it");
+                return Some(Problem::new(
+                    Code::ResourceLeftStopped,
+                    name,
+                    text,
+                    [start, keep_off(name)],
+                ));
             }
             // A resource that was defined during the maintenance has no clients yet, and the daemon also uses a fence
             // device that is not started.
             let is_service = self.has_run && !cluster[self.leaves[0]].is_fence_device;
             let are_all_online = cluster.nodes.iter().all(|node| node.online && !node.unclean);
             if is_missed && is_service && are_all_online && !probes.contains_key(name) {
-                let help = format!(
-                    "end its maintenance to start it, as with 'crm maintenance off', or keep it off with 'crm resource stop {0}'. \
-                     If it was started by hand, 'crm resource refresh {0}' finds it",
-                    base(name)
-                );
-                return Some(Problem::new(Code::ResourceLeftStopped, name, text, help));
+                let steps = [
+                    steps::end_maintenance()
+                        .which("starts it, unless it has a maintenance of its own"),
+                    keep_off(base(name)),
+                    steps::refresh(base(name)).which("finds it").provided("it was started by hand"),
+                ];
+                return Some(Problem::new(Code::ResourceLeftStopped, name, text, steps));
             }
-            return is_missed.then(|| self.explained(Code::ResourceUnmanaged, text));
+            return is_missed
+                .then(|| self.explained(Code::ResourceUnmanaged, text).with_nodes(absent));
         }
         if connects_offline_node(cluster, wanted[0]) {
             return None;
@@ -214,7 +230,7 @@ impl Service<'_> {
     }
 
     fn explained(&self, code: Code, text: String) -> Problem {
-        Problem::new(code, self.name, text, format!("'crm why {}' has the details", self.name))
+        Problem::new(code, self.name, text, [steps::why(self.name)])
     }
 
     /// Why a service that should run works nowhere.
@@ -224,9 +240,11 @@ impl Service<'_> {
         let active = || wanted.iter().flat_map(|&leaf| cluster[leaf].active_on.iter().copied());
         let unclean = names(it, active().filter(|&node| cluster[node].unclean));
         if !unclean.is_empty() {
-            let text =
-                format!("{name} was running on {unclean}, and cannot be recovered before fencing");
-            return self.explained(Code::ResourceUnclean, text);
+            let text = format!(
+                "{name} was running on {}, and cannot be recovered before fencing",
+                list(&unclean)
+            );
+            return self.explained(Code::ResourceUnclean, text).with_nodes(unclean);
         }
         let placed = wanted.iter().copied().find(|&leaf| plan[leaf].assigned.is_some());
         let leaf = placed.unwrap_or(wanted[0]);
@@ -240,9 +258,9 @@ impl Service<'_> {
             }
             let text = format!("{name} does not run: {}", self.obstacles(leaf, &report));
             // Without a failed operation, no other problem advises the cleanup.
-            if !self.unlisted_fail_counts().banned.is_empty() {
-                let help = failure_help(name, Some(&cluster[leaf]));
-                return Problem::new(Code::ResourceStopped, name, text, help);
+            let banned = self.unlisted_fail_counts().banned;
+            if !banned.is_empty() {
+                return after_failure(it, Code::ResourceStopped, name, text, Some(leaf), &banned);
             }
             return self.explained(Code::ResourceStopped, text);
         };
@@ -254,20 +272,20 @@ impl Service<'_> {
             let text = format!(
                 "{name} does not run: its start on {node} waits for a step that cannot run"
             );
-            let help =
-                format!("'crm lint' finds cycles of orders, and 'crm why {name}' has the details");
-            return Problem::new(Code::ResourceStopped, name, text, help);
+            let lint = Step::inspect("crm lint", "finds cycles of orders");
+            return Problem::new(Code::ResourceStopped, name, text, [lint, steps::why(name)]);
         }
         if let Some(nodes) = probes.filter(|_| active().next().is_none()) {
-            let nodes = node_list(nodes.iter().copied(), ", ");
-            let text = format!("{name} is being probed on {nodes}: it may already be running");
-            return Problem::new(Code::ResourceProbing, name, text, WATCH);
+            let text =
+                format!("{name} is being probed on {}: it may already be running", list(nodes));
+            let problem = Problem::new(Code::ResourceProbing, name, text, [steps::watch()]);
+            return problem.with_nodes(nodes.iter().copied());
         }
         let text = match cluster[leaf].failed {
             true => format!("{name} has failed and is being recovered on {node}"),
             false => format!("{name} is not up yet: a start on {node} is planned"),
         };
-        Problem::new(Code::ResourceStarting, name, text, WATCH)
+        Problem::new(Code::ResourceStarting, name, text, [steps::watch()]).with_nodes([&**node])
     }
 
     /// A clone that runs, though failures or a blocked start keep it from an available node.
@@ -289,8 +307,9 @@ impl Service<'_> {
         let is_served = |node: &NodeIx| wanted.iter().any(|&l| cluster[l].active_on.contains(node));
         let is_banned = |node: &NodeIx| self.is_banned_by_constraint(*node);
         missing.retain(|node| cluster[*node].available() && !is_served(node) && !is_banned(node));
-        let text = format!("{} does not run on {}", self.name, names(it, missing.iter().copied()));
-        (!missing.is_empty()).then(|| self.explained(Code::CloneDegraded, text))
+        let missing = names(it, missing);
+        let text = format!("{} does not run on {}", self.name, list(&missing));
+        (!missing.is_empty()).then(|| self.explained(Code::CloneDegraded, text).with_nodes(missing))
     }
 
     fn is_banned_by_constraint(&self, node: NodeIx) -> bool {
@@ -343,9 +362,12 @@ impl Service<'_> {
         ];
         let problem = |(nodes, before, after): (BTreeSet<NodeIx>, &str, &str)| {
             (!nodes.is_empty()).then(|| {
-                let text = format!("{name} {before} {} {after}", names(self.it, nodes));
-                let help = failure_help(name, Some(&self.it.cluster[self.leaves[0]]));
-                Problem::new(Code::OperationFailed, name, text, help)
+                let text = format!(
+                    "{name} {before} {} {after}",
+                    list(&names(self.it, nodes.iter().copied()))
+                );
+                let leaf = self.leaves.first().copied();
+                after_failure(self.it, Code::OperationFailed, name, text, leaf, &nodes)
             })
         };
         findings.into_iter().filter_map(problem).collect()
@@ -416,7 +438,7 @@ fn excess(it: &Assessment, rsc: RscIx) -> Option<Problem> {
         let places: Vec<NodeIx> = places.collect();
         let count = places.len();
         u32::try_from(count).is_ok_and(|count| count > limit).then(|| {
-            let nodes = names(it, places);
+            let nodes = list(&names(it, places));
             format!("{name} has {count} {state} instances, on {nodes}, but {option} is {limit}")
         })
     };
@@ -424,10 +446,8 @@ fn excess(it: &Assessment, rsc: RscIx) -> Option<Problem> {
         || exceeds("promoted", "promoted-max", clone.promoted_max, |r| r == Role::Promoted);
     let text = clone.promotable.then(promoted).flatten();
     let text = text.or_else(|| exceeds("active", "clone-max", clone.max, |_| true))?;
-    let help = format!(
-        "the cluster corrects this only where {name} is managed; 'crm why {name}' has the details"
-    );
-    Some(Problem::new(Code::ResourceMultipleActive, name, text, help))
+    let remark = Step::remark(format!("the cluster corrects this only where {name} is managed"));
+    Some(Problem::new(Code::ResourceMultipleActive, name, text, [remark, steps::why(name)]))
 }
 
 /// A promotable clone whose instances run, with none promoted: for a database that is an outage.
@@ -447,7 +467,7 @@ fn promotion(it: &Assessment, top: RscIx, known: &[Problem]) -> Option<Problem> 
         return None;
     }
     let name = printable_id(&cluster[top]);
-    let why = format!("'crm why {name}' has the details");
+    let why = [steps::why(name)];
     let has_promotion = it.schedule.graph.included().any(|(_, action)| {
         let Some(id) = action.resource.as_ref().map(|resource| &resource.id) else { return false };
         let is_own =
@@ -458,12 +478,15 @@ fn promotion(it: &Assessment, top: RscIx, known: &[Problem]) -> Option<Problem> 
     let active = was_promoted.flat_map(|&leaf| cluster[leaf].active_on.iter().copied());
     let unclean = names(it, active.filter(|&node| cluster[node].unclean));
     Some(if !unclean.is_empty() {
-        let text = format!("{name} was promoted on {unclean}, and cannot fail over before fencing");
-        Problem::new(Code::ResourceUnclean, name, text, why)
+        let text = format!(
+            "{name} was promoted on {}, and cannot fail over before fencing",
+            list(&unclean)
+        );
+        Problem::new(Code::ResourceUnclean, name, text, why).with_nodes(unclean)
     } else if has_promotion {
         // The agents' scores can still change the node, as when a failed primary is restarted first.
         let text = format!("{name} has no promoted instance yet: a promotion is planned");
-        Problem::new(Code::ResourceStarting, name, text, WATCH)
+        Problem::new(Code::ResourceStarting, name, text, [steps::watch()])
     } else if lacks_ticket(it, name) {
         let text = format!("{name} has no promoted instance: this site does not hold its ticket");
         Problem::new(Code::ResourceAwaitsTicket, name, text, why)
@@ -499,8 +522,8 @@ fn maintenance(it: &Assessment, top: RscIx) -> Option<Problem> {
     let is_own = |rsc: &RscIx| is_true(cluster[*rsc].meta.get("maintenance"));
     let name = printable_id(&cluster[parts.find(is_own)?]);
     let text = format!("{name} is in maintenance: it is not monitored or recovered");
-    let help = format!("'crm resource maintenance {name} off' ends that");
-    Some(Problem::new(Code::ResourceUnmanaged, name, text, help))
+    let step = Step::repair(format!("crm resource maintenance {name} off")).which("ends that");
+    Some(Problem::new(Code::ResourceUnmanaged, name, text, [step]))
 }
 
 /// The subject of the problem that reports a failed operation.
@@ -508,29 +531,35 @@ pub(super) fn failed_resource(op: &HistoryOp) -> &str {
     OpKey::parse(&op.key).map_or(&*op.key, |key| key.resource)
 }
 
-fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
+fn failed_operations(it: &Assessment) -> Vec<Problem> {
+    let mut all = Vec::new();
     for (history, op) in describe::failed_operations(&it.cluster) {
         let name = failed_resource(op);
         let node = &it.cluster[history.node].name;
         let text = describe::failure_text(&it.cluster, op, node);
 
-        let mut help = failure_help(name, history.rsc.map(|rsc| &it.cluster[rsc]));
+        let nodes = BTreeSet::from([history.node]);
+        let mut problem = after_failure(it, Code::OperationFailed, name, text, history.rsc, &nodes);
         if op.task == Some(Task::Start) && history.rsc.is_some_and(|rsc| can_be_reseeded(it, rsc)) {
-            let id = base(name);
-            help += &format!(
-                ". If its data is damaged, 'crm repair reseed {id} {node}' copies that of the primary"
-            );
+            let command = format!("crm repair reseed {} {node}", base(name));
+            let reseed = Step::destructive(command, "if its data is damaged");
+            problem.steps.push(reseed.which("replaces it with that of the primary"));
         }
 
-        let problem = Problem::new(Code::OperationFailed, name, text, help);
         // A fence agent runs no application.
         let is_fence_device = history.rsc.is_some_and(|rsc| it.cluster[rsc].is_fence_device);
         let without_exit_reason =
             (!is_fence_device).then(|| describe::failure_summary(&it.cluster, op, node));
         let statement = describe::failure_statement(&it.cluster, op);
         let occurrence = Some(super::Occurrence { node: node.to_string(), statement });
-        all.push(Problem { without_exit_reason, occurrence, ..problem });
+        all.push(Problem {
+            without_exit_reason,
+            occurrence,
+            quotes_reasons: is_fence_device,
+            ..problem
+        });
     }
+    all
 }
 
 /// Whether a resource is an instance of a replicated MySQL database that has a running primary.
@@ -550,14 +579,39 @@ fn is_retried_device(resource: &Resource) -> bool {
     resource.is_fence_device && (resource.failure_timeout > 0 || !has_own_timeout)
 }
 
-/// `resource` is none if it has been deleted.
-fn failure_help(name: &str, resource: Option<&Resource>) -> String {
-    if resource.is_some_and(is_retried_device) {
-        return "'crm cluster fence-test' shows whether the device answers now; the failure expires by itself".into();
+fn keep_off(name: &str) -> Step {
+    Step::repair(format!("crm resource stop {name}")).which("keeps it off")
+}
+
+/// The problem of a resource that has failed on some nodes. `resource` is none if it has been deleted.
+fn after_failure(
+    assessment: &Assessment,
+    code: Code,
+    name: &str,
+    text: String,
+    resource: Option<RscIx>,
+    nodes: &BTreeSet<NodeIx>,
+) -> Problem {
+    let problem =
+        Problem::new(code, name, text, []).with_nodes(names(assessment, nodes.iter().copied()));
+    if resource.is_some_and(|rsc| is_retried_device(&assessment.cluster[rsc])) {
+        let test = Step::inspect("crm cluster fence-test", "shows whether the device answers now");
+        let steps = vec![test, Step::remark("the failure expires by itself")];
+        return Problem { steps, ..problem };
     }
 
+    let plan = &assessment.schedule.plan;
+    let undone = resource
+        .and_then(|rsc| nodes.iter().find_map(|&node| crm_assess::undo_move(plan, rsc, node)));
+    let (moved, undo) = undone.unzip();
+
     let id = base(name);
-    format!("see 'crm incident {id}'; fix the cause, then 'crm resource cleanup {id}'")
+    let repair = [steps::incident(id), steps::cleanup(id).after("fix the cause")];
+    Problem {
+        steps: undo.into_iter().chain(repair).collect(),
+        related: Vec::from_iter(moved),
+        ..problem
+    }
 }
 
 #[cfg(test)]
@@ -607,7 +661,7 @@ mod tests {
              </lrm_resource></lrm_resources></lrm></node_state><node_state id='2' uname='n2' {standing}/></status></cib>"
         ));
         let mut all = Assessment::new(&cib.unwrap(), None, 10).problems.into_iter();
-        all.find(|problem| problem.code == Code::OperationFailed).unwrap().help
+        all.find(|problem| problem.code == Code::OperationFailed).unwrap().help()
     }
 
     #[test]

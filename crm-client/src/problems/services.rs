@@ -23,18 +23,20 @@ use std::time::Duration;
 
 use crm_assess::{Exposure, Protection};
 use crm_core::model::status::history::base;
+use crm_core::scalar::step::Step;
 
 use self::doubts::{Doubt, Persistence};
 use super::code::MEMBERSHIP;
 use super::forecast::forecast;
-use super::{Assessment, Cause, Code, Daemon, NO_SUBJECT, Problem, Scope, Severity};
+use super::{Assessment, Cause, Code, Daemon, NO_SUBJECT, Problem, Scope, Severity, steps};
 use crate::describe::{ctime, node_list};
 use crate::service::{LASTING_S, Risk, Service, Serving};
 
 /// Ensures that every outage is at least a warning, and a lasting one critical, even if no other check knows its
 /// reason.
-pub(super) fn outages(assessment: &Assessment, now: i64, problems: &mut Vec<Problem>) {
-    let reported = severities_of_outage_reports(problems);
+pub(super) fn outages(assessment: &Assessment, now: i64, known: &[Problem]) -> Vec<Problem> {
+    let reported = severities_of_outage_reports(known);
+    let mut problems = Vec::new();
 
     for service in assessment.services.iter().filter(|service| service.has_outage()) {
         let problem = outage_problem(service, now);
@@ -45,6 +47,7 @@ pub(super) fn outages(assessment: &Assessment, now: i64, problems: &mut Vec<Prob
             problems.push(problem);
         }
     }
+    problems
 }
 
 /// The highest severity among the problems that already stand for an outage of each resource, by its ID.
@@ -68,16 +71,16 @@ fn severities_of_outage_reports(problems: &[Problem]) -> BTreeMap<String, Severi
 fn outage_problem(service: &Service, now: i64) -> Problem {
     let name = &service.name;
     let reason = service.reason.as_deref().unwrap_or_default();
-    let help = format!("'crm why {name}' shows what the cluster does about it");
+    let step = Step::inspect(format!("crm why {name}"), "shows what the cluster does about it");
 
     // An outage whose beginning is not known counts as new.
     let duration_s = service.since.map_or(0, |since| now.saturating_sub(since));
     if duration_s >= LASTING_S {
         let since = ctime(now - duration_s);
         let text = format!("{name} has been down since {since} or earlier: {reason}");
-        Problem::new(Code::ServiceDown, name, text, help)
+        Problem::new(Code::ServiceDown, name, text, [step])
     } else {
-        Problem::new(Code::ServiceInterrupted, name, format!("{name} is down: {reason}"), help)
+        Problem::new(Code::ServiceInterrupted, name, format!("{name} is down: {reason}"), [step])
     }
 }
 
@@ -126,8 +129,8 @@ impl Assessment {
             service.evidence.doubt = Some(reason.into());
         }
 
-        let help = "'crm assess' simulates all failures";
-        self.problems.push(protection_unknown("the services", reason, help));
+        let step = Step::inspect("crm assess", "simulates all failures");
+        self.problems.push(protection_unknown("the services", reason, vec![step]));
     }
 
     /// Decides whether the services without a risk are protected. They are if they run, and there is no doubt about
@@ -163,7 +166,7 @@ impl Assessment {
             }
 
             let names = node_list(names, ", ");
-            self.problems.push(protection_unknown(&names, &doubt.text, &doubt.help));
+            self.problems.push(protection_unknown(&names, &doubt.text, doubt.steps));
         }
     }
 
@@ -207,10 +210,10 @@ impl Assessment {
             let Some(&first) = reported.first() else { continue };
             let text = format!("{} would not survive {}", node_list(reported, ", "), risk.text);
             let problem = if risk.chosen {
-                Problem::new(Code::ServiceUnprotected, first, text, risk.help)
+                Problem::new(Code::ServiceUnprotected, first, text, risk.steps)
             } else {
                 let cause = membership_problem.clone();
-                Problem { cause, ..Problem::new(Code::ProtectionLost, first, text, risk.help) }
+                Problem { cause, ..Problem::new(Code::ProtectionLost, first, text, risk.steps) }
             };
             self.problems.push(problem);
         }
@@ -223,17 +226,18 @@ impl Assessment {
                 problem.code == Code::NodeNotFenceable && problem.is_about(Scope::Node, node)
             });
             if !is_reported {
-                let help = "repair the device, or correct its address or password, then run 'crm cluster fence-test'";
-                self.problems.push(Problem::new(Code::NodeNotFenceable, node, reason, help));
+                let test = steps::test_fencing()
+                    .after("repair the device, or correct its address or password");
+                self.problems.push(Problem::new(Code::NodeNotFenceable, node, reason, [test]));
             }
         }
     }
 }
 
-fn protection_unknown(services: &str, reason: &str, help: &str) -> Problem {
+fn protection_unknown(services: &str, reason: &str, steps: Vec<Step>) -> Problem {
     let text =
         format!("it is not known whether {services} would survive the loss of a node: {reason}");
-    Problem::new(Code::ProtectionUnknown, NO_SUBJECT, text, help)
+    Problem::new(Code::ProtectionUnknown, NO_SUBJECT, text, steps)
 }
 
 /// Puts an exposure into words.
@@ -243,22 +247,14 @@ fn risk(exposure: &Exposure) -> Risk {
         count => format!("one of {count} nodes fails"),
     };
 
-    let mut steps: Vec<String> =
-        exposure.remedies.iter().map(|remedy| as_instruction(remedy)).collect();
-    steps.push("'crm assess' has the details".into());
+    let mut steps = exposure.steps.clone();
+    steps.push(Step::inspect("crm assess", "has the details"));
 
     Risk {
         text: format!("if {failures}: {}", exposure.reasons.join("; ")),
-        help: steps.join("; "),
+        steps,
         chosen: exposure.is_chosen,
     }
-}
-
-/// Quotes a remedy that consists of just a command. Any other remedy is an instruction already.
-fn as_instruction(remedy: &str) -> String {
-    // A comma separates a command from further words.
-    let is_command = remedy.starts_with("crm ") && !remedy.contains(',');
-    if is_command { format!("run '{remedy}'") } else { remedy.into() }
 }
 
 #[cfg(test)]

@@ -15,12 +15,12 @@ use crm_core::scalar::condition::{
     REPLICATION_DELAYED, REPLICATION_FILTERED, SEMI_SYNC_OFF, Severity, TABLE_REFUSED,
     UNFIT_AS_PRIMARY, UNSAFE_SETTING, VOLUME_STALLED,
 };
+use crm_core::scalar::step::Step;
 use crm_language::Kind;
 use crm_language::configuration::{Configuration, Object};
 use crm_messaging::config::{ClusterConf, EngineKind};
 
-use super::reported::WATCH;
-use super::{Code, Daemon, Problem};
+use super::{Code, Daemon, Problem, steps};
 use crate::service::Observed;
 use crate::service::readiness::Readiness;
 
@@ -58,7 +58,7 @@ fn full_volume(cib: &Element, trouble: &Trouble) -> Vec<Obstacle> {
         resource: resource.into(),
         node: other.into(),
         reason: format!("{resource} could not start again: {text}"),
-        remedy: advice.clone(),
+        remedy: steps::of_agent(advice),
         is_conclusive: false,
     };
     nodes.filter(|other| other != node).map(obstacle).collect()
@@ -81,12 +81,12 @@ fn unfit(cib: &Element, trouble: Trouble) -> Option<Unfit> {
         | Trouble::Disk { node, .. }
         | Trouble::SilentDisk { node } => {
             let reason = format!("the disk of {node} cannot be written");
-            let remedy = format!("repair the disk of {node}");
+            let remedy = Step::manual(format!("repair the disk of {node}"));
             Some(Unfit { node, resource: None, reason, remedy })
         }
         Trouble::DiskFull { node } => {
             let reason = format!("the disk of {node} is full");
-            let remedy = format!("free space on {node}");
+            let remedy = Step::manual(format!("free space on {node}"));
             Some(Unfit { node, resource: None, reason, remedy })
         }
         Trouble::Condition { resource, node, code, severity, text, advice, .. }
@@ -96,7 +96,7 @@ fn unfit(cib: &Element, trouble: Trouble) -> Option<Unfit> {
         {
             let resource = base(&resource).to_string();
             let reason = format!("{resource} on {node}: {text}");
-            Some(Unfit { node, resource: Some(resource), reason, remedy: advice })
+            Some(Unfit { node, resource: Some(resource), reason, remedy: steps::of_agent(&advice) })
         }
         _ => None,
     }
@@ -112,7 +112,7 @@ fn awaiting_reset(state: &StateReply) -> Vec<Unfit> {
         node: node.into(),
         resource: None,
         reason: format!("{node} is being fenced"),
-        remedy: WATCH.into(),
+        remedy: steps::watch(),
     };
     fencings.map(|fencing| unfit(&fencing.target)).collect()
 }
@@ -153,8 +153,8 @@ pub(super) fn unused_witness(daemon: &Daemon) -> Option<Problem> {
         "cluster.conf has a quorum device, which the daemon of {} is not using",
         state.local_node
     );
-    let help = "after adding it, run 'crm cluster restart' on each node";
-    Some(Problem::new(Code::QuorumDevice, "", text, help))
+    let restart = steps::restart_daemon().on_each(state.members.iter().map(|member| &member.name));
+    Some(Problem::new(Code::QuorumDevice, "", text, [restart.after("add it on every node")]))
 }
 
 /// A daemon keeps counting the vote of a witness until it restarts, even if that has been deleted from the file.
@@ -197,7 +197,8 @@ fn lossy_instance(cib: &Element, trouble: Trouble) -> Option<LossyInstance> {
     }
 
     let reason = format!("{resource} on {node}: {text}");
-    let obstacle = Obstacle { resource, node, reason, remedy: advice, is_conclusive: false };
+    let obstacle =
+        Obstacle { resource, node, reason, remedy: steps::of_agent(&advice), is_conclusive: false };
     Some(LossyInstance { obstacle, is_chosen: severity == Severity::Notice })
 }
 

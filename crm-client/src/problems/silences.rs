@@ -1,6 +1,7 @@
 //! Nodes that were almost declared failed.
 
 use crm_api::proto::{NodeSuspicions, StateReply};
+use crm_core::scalar::step::Step;
 
 use super::{Code, Problem};
 
@@ -22,12 +23,16 @@ pub(super) fn near_misses(state: &StateReply, conf: &str) -> Vec<Problem> {
         let token = silence.saturating_mul(2).div_ceil(1000).saturating_mul(1000);
         let has_profile =
             crm_messaging::config::entries(conf).iter().any(|it| it.path == "totem.profile");
-        let first = if has_profile { "remove totem.profile from cluster.conf, and " } else { "" };
-        let help = format!(
-            "if such pauses or network outages are expected, {first}run 'crm corosync set totem.token {token}', \
-             'crm corosync push' and 'crm corosync reload'"
-        );
-        Problem::new(Code::NodeNearTimeout, node, text, help)
+        let mut set = Step::repair(format!("crm corosync set totem.token {token}"));
+        if has_profile {
+            set = set.after("remove totem.profile from cluster.conf");
+        }
+        let steps = [
+            set.provided("such pauses or network outages are expected"),
+            Step::repair("crm corosync push").which("distributes that"),
+            Step::repair("crm corosync reload").which("applies it"),
+        ];
+        Problem::new(Code::NodeNearTimeout, node, text, steps)
     };
     state.suspicions.iter().filter(is_near).map(notice).collect()
 }
@@ -44,7 +49,7 @@ mod tests {
             suspicions: vec![NodeSuspicions { node: "n2".into(), count: 1, longest_silence_ms }],
             ..StateReply::default()
         };
-        near_misses(&state, conf).pop().map(|problem| problem.help)
+        near_misses(&state, conf).pop().map(|problem| problem.help())
     }
 
     #[test]
@@ -53,7 +58,7 @@ mod tests {
         assert!(
             help(2600, 3300, "")
                 .unwrap()
-                .contains("expected, run 'crm corosync set totem.token 6000'")
+                .contains("expected, then run 'crm corosync set totem.token 6000'")
         );
         assert_eq!(help(2600, 6000, ""), None);
         let calm = "totem {\n profile: calm\n}\n";

@@ -2,6 +2,7 @@
 
 use crm_core::cib::Element;
 use crm_core::model::status::tickets;
+use crm_core::scalar::step::Step;
 
 use super::{Code, Problem};
 
@@ -12,8 +13,8 @@ pub(super) fn check(cib: &Element, now: i64) -> impl Iterator<Item = Problem> {
         let is_expired = ticket.last_granted().unwrap_or(0) < expires && expires < now;
         let id = ticket.id();
         let text = format!("the ticket {id} has expired, but is still granted here: its services may run at two sites");
-        let help = format!("start booth, or run 'crm site ticket revoke {id}'");
-        is_expired.then(|| Problem::new(Code::TicketExpired, "", text, help))
+        let revoke = Step::repair(format!("crm site ticket revoke {id}")).provided("that is not possible");
+is_expired.then(|| Problem::new(Code::TicketExpired, "", text, [Step::manual("start booth"), revoke]))
     })
 }
 

@@ -2,8 +2,9 @@
 
 use crm_core::cib::Element;
 use crm_core::model::change::{self, Thing, Twins};
+use crm_core::scalar::step::Step;
 
-use super::{Code, Problem};
+use super::{Code, Problem, steps};
 
 pub(super) fn check(cib: &Element) -> impl Iterator<Item = Problem> {
     let mut twins = cib.child("configuration").map(change::twins).unwrap_or_default();
@@ -11,12 +12,18 @@ pub(super) fn check(cib: &Element) -> impl Iterator<Item = Problem> {
     twins.retain(|pair| !matches!(pair.thing, Thing::Unit(_)));
 
     twins.into_iter().map(|Twins { first, second, thing }| {
-        let text = format!("{first} and {second} both manage {thing}, so it may be active on two nodes");
-        let help = format!(
-            "remove one without stopping it: 'crm maintenance on', 'crm configure delete {second}', \
-             'crm resource cleanup {second}', 'crm maintenance off'"
-        );
-        Problem::new(Code::ResourceDuplicated, second, text, help)
+        let text =
+            format!("{first} and {second} both manage {thing}, so it may be active on two nodes");
+        let steps = [
+            Step::repair("crm maintenance on").which("lets you remove one without stopping it"),
+            Step::destructive(
+                format!("crm configure delete {second}"),
+                "if maintenance mode is on",
+            ),
+            steps::cleanup(second),
+            steps::end_maintenance(),
+        ];
+        Problem::new(Code::ResourceDuplicated, second, text, steps)
     })
 }
 

@@ -2,25 +2,29 @@
 
 use crm_core::cib::Element;
 use crm_core::model::properties::written;
+use crm_core::scalar::step::Step;
 
 use super::{Code, Problem};
 
 pub use crm_core::model::ownership::{RENAME, ROLL};
 
+const HAS_ENDED: &str = "it is no longer running";
+
 pub(super) fn check(cib: &Element) -> Vec<Problem> {
     let mut all = Vec::new();
     if let Some(values) = written::values(cib, ROLL) {
         let at = values.get("node").map(|node| format!(" at {node}")).unwrap_or_default();
-        let text = format!("'crm cluster roll' is unfinished{at}");
-        let help =
-            "if it is no longer running, repeat it to continue, or run 'crm cluster roll --abort'";
-        all.push(Problem::new(Code::CommandUnfinished, "", text, help));
+        let text = format!("a rolling operation (cluster roll) is unfinished{at}");
+        let repeat = Step::manual("repeat it to continue").provided(HAS_ENDED);
+        let abort = Step::repair("crm cluster roll --abort").which("ends it instead");
+        all.push(Problem::new(Code::CommandUnfinished, "", text, [repeat, abort]));
     }
     if let Some(values) = written::values(cib, RENAME) {
         let [from, to] = ["from", "to"].map(|name| values.get(name).copied().unwrap_or_default());
-        let text = format!("'crm node rename {from} {to}' is unfinished");
-        let help = "if it is no longer running, repeat it to continue; that also restores maintenance-mode";
-        all.push(Problem::new(Code::CommandUnfinished, "", text, help));
+        let text = format!("the renaming of {from} to {to} is unfinished");
+        let repeat = Step::repair(format!("crm node rename {from} {to}"))
+            .which("continues it, and restores maintenance-mode");
+        all.push(Problem::new(Code::CommandUnfinished, "", text, [repeat.provided(HAS_ENDED)]));
     }
     all
 }
@@ -38,6 +42,6 @@ mod tests {
             </cluster_property_set></crm_config></configuration></cib>";
         let all = check(&parse(text).unwrap());
         assert_eq!(all.len(), 1);
-        assert_eq!(all[0].text, "'crm cluster roll' is unfinished at n2");
+        assert_eq!(all[0].text, "a rolling operation (cluster roll) is unfinished at n2");
     }
 }

@@ -15,6 +15,7 @@ use crm_api::unit_query::{self, Strays, Units};
 use crm_core::cib::{Element, Version};
 use crm_core::model::status::{self, NodeState};
 use crm_core::scalar::is_true;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::input::op_timeout;
 use crm_core::scheduler::model::{NodeIx, RscIx, Task, View as _};
 use crm_language::lint::Rule;
@@ -256,10 +257,11 @@ fn stray_address(
     let text = format!(
         "{id} runs on {active}, but {node} also has {address}, so clients may reach the wrong node"
     );
-    let help = format!(
+    let work = format!(
         "remove the address from the network configuration of {node}, and with 'ip address del' from its interface"
     );
-    Some(Problem::new(Code::ResourceMultipleActive, id, text, help))
+    let problem = Problem::new(Code::ResourceMultipleActive, id, text, [Step::manual(work)]);
+    Some(problem.with_nodes([active, node]))
 }
 
 /// Whether the plan puts an instance of a primitive on a node. Its start may have begun since the CIB was read.
@@ -274,8 +276,8 @@ fn is_due(assessment: &Assessment, resource: RscIx, node: NodeIx) -> bool {
 
 fn stray(id: &str, unit: &str, node: &str) -> Problem {
     let text = format!("{unit} is active on {node}, where the cluster does not run {id}");
-    let help = format!("run 'systemctl stop {unit}' on {node}");
-    Problem::new(Code::UnitEnabled, id, text, help)
+    let stop = Step::repair(format!("systemctl stop {unit}")).on(node);
+    Problem::new(Code::UnitEnabled, id, text, [stop]).with_nodes([node])
 }
 
 /// Stopping one of two resources with the same unit also stops the other.
@@ -296,8 +298,8 @@ fn check_shared(
                     "{first} and {id} both manage {}: stopping one of them makes the other fail",
                     settings.id
                 );
-                let help = format!("put both in maintenance mode, then delete {id}");
-                survey.problems.push(Problem::new(Code::UnitConflict, id, text, help));
+                let step = Step::manual(format!("put both in maintenance mode, then delete {id}"));
+                survey.problems.push(Problem::new(Code::UnitConflict, id, text, [step]));
             }
         }
     }
@@ -327,12 +329,11 @@ fn check(
         let text = format!(
             "{name} is enabled on {node}: systemd starts it at boot, although the cluster manages it as {id}"
         );
-        let first = before_disabling(id, unit, &settings.id);
-        let help = format!(
-            "{first}run 'systemctl disable {}' on {node}",
-            units_to_disable(name, settings)
-        );
-        survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
+        let disable =
+            Step::repair(format!("systemctl disable {}", units_to_disable(name, settings)))
+                .on(node);
+        let steps = before_disabling(id, unit, &settings.id).into_iter().chain([disable]);
+        survey.problems.push(Problem::new(Code::UnitEnabled, id, text, steps).with_nodes([*node]));
     }
     if unit.is_script {
         return;
@@ -344,19 +345,25 @@ fn check(
         {
             let text =
                 format!("{other} starts {name} on {node}, where the cluster does not run {id}");
-            let help = format!(
-                "run 'systemctl disable --now {other}' on {node}, or manage it in a group with {id}"
-            );
-            survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
+            let steps = [
+                Step::repair(format!("systemctl disable --now {other}")).on(node),
+                Step::manual(format!("or manage it in a group with {id}")),
+            ];
+            survey
+                .problems
+                .push(Problem::new(Code::UnitEnabled, id, text, steps).with_nodes([*node]));
         }
         if settings.refuses_jobs {
             let text = format!(
                 "{name} on {node} is masked or refuses a manual start or stop, so {id} will fail there"
             );
-            let help = format!(
-                "run 'systemctl unmask {name}' on {node}, or set RefuseManualStart= and RefuseManualStop= to no"
-            );
-            survey.problems.push(Problem::new(Code::UnitConflict, id, text, help));
+            let steps = [
+                Step::repair(format!("systemctl unmask {name}")).on(node),
+                Step::manual("or set RefuseManualStart= and RefuseManualStop= to no"),
+            ];
+            survey
+                .problems
+                .push(Problem::new(Code::UnitConflict, id, text, steps).with_nodes([*node]));
         }
     }
     if let Some((node, _)) = installed.iter().find(|(_, settings)| settings.follows_daemon) {
@@ -395,13 +402,15 @@ fn check(
                 task.as_str(),
                 allowed / 1000
             );
-            let help = format!(
-                "run 'crm configure default-timeouts {id}' on {node}, or lower the timeout of the unit"
-            );
+            let steps = [
+                Step::repair(format!("crm configure default-timeouts {id}")).on(node),
+                Step::manual("or lower the timeout of the unit"),
+            ];
+            let problem = |code| Problem::new(code, id, text, steps).with_nodes([node]);
             match task {
-                Task::Stop => survey.problems.push(Problem::new(Code::UnitTimeout, id, text, help)),
+                Task::Stop => survey.problems.push(problem(Code::UnitTimeout)),
                 // A start that is given up early endangers no node.
-                _ => survey.advice.push(Problem::new(Code::Lint(Rule::ShortStart), id, text, help)),
+                _ => survey.advice.push(problem(Code::Lint(Rule::ShortStart))),
             }
         }
     }

@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, history::base};
+use crm_core::scalar::step::Step;
 
-use super::{Assessment, Code, Daemon, Problem};
+use super::{Assessment, Code, Daemon, Problem, steps};
 use crate::service::Serving;
 
 /// The agent's condition for a failing check that only lowers the priority.
@@ -118,7 +119,8 @@ fn of_document(cib: &Element, is_online: impl Fn(&str) -> bool) -> Vec<Problem> 
                 Some(format!("{check} on {node}: {reason}"))
             };
             let faulty = || value.starts_with("FAULT ").then(|| fault(id, node, why(), remedy()));
-            all.extend(problem(id, node, value).or_else(faulty));
+            let found = problem(id, node, value).or_else(faulty);
+            all.extend(found.map(|problem| problem.with_nodes([node])));
         }
     }
     all
@@ -137,43 +139,50 @@ fn problem(id: &str, node: &str, state: &str) -> Option<Problem> {
 fn fault(id: &str, node: &str, why: Option<&str>, remedy: Option<String>) -> Problem {
     let why = why.unwrap_or("FAULT");
     let text = format!("{id} does not take its addresses on {node} ({why})");
-    let help = remedy.unwrap_or_else(|| {
-        format!("repair what its checks test on {node}; 'crm why {id}' lists them")
-    });
-    Problem::new(Code::VrrpUnavailable, id, text, help)
+    let steps = match remedy {
+        Some(remedy) => vec![Step::remark(remedy)],
+        None => vec![
+            Step::manual(format!("repair what its checks test on {node}")),
+            Step::inspect(format!("crm why {id}"), "lists them"),
+        ],
+    };
+    Problem::new(Code::VrrpUnavailable, id, text, steps)
 }
 
 fn deaf(id: &str, node: &str, kind: &str, subject: &str) -> Problem {
-    let edit = |name: &str| format!("correct the parameter {name} with 'crm configure edit {id}'");
-    let (why, help) = match kind {
+    let edit =
+        |name: &str| steps::edit(id, format!("lets you correct the parameter {name} instead"));
+    let (why, steps) = match kind {
         "interface" => (
             format!("it has no interface {subject}"),
-            format!("create it, or {}", edit("interface")),
+            vec![Step::manual("create it"), edit("interface")],
         ),
         "address" => (
             format!("{subject} has no address of its own"),
-            format!("give {subject} its address on {node}; the router then recovers by itself"),
+            vec![Step::manual(format!(
+                "give {subject} its address on {node}; the router then recovers by itself"
+            ))],
         ),
         "source" => (
             format!("it does not have the source address {subject}"),
-            format!("add that address on {node}, or {}", edit("source")),
+            vec![Step::manual(format!("add that address on {node}")), edit("source")],
         ),
-        _ => ("its sockets cannot be opened".to_owned(), format!("'crm why {id}' has the error")),
+        _ => ("its sockets cannot be opened".to_owned(), vec![steps::why(id)]),
     };
     let text = format!(
         "{id} cannot speak VRRP on {node}, which therefore does not take its addresses: {why}"
     );
-    Problem::new(Code::VrrpUnavailable, id, text, help)
+    Problem::new(Code::VrrpUnavailable, id, text, steps)
 }
 
 fn mismatch(id: &str, node: &str, kind: &str, router: &str, is_master: bool) -> Problem {
-    let align = |name: &str| {
-        format!(
-            "give both routers the same {name}: change {router}, or run 'crm configure edit {id}'"
-        )
+    let change = |work: String| {
+        vec![Step::manual(work), steps::edit(id, format!("changes {id}, if {router} is to stay"))]
     };
+    let align = |name: &str| change(format!("give both routers the same {name}"));
+    let by_hand = |work: String| vec![Step::manual(work)];
     // With whether that router is known to serve the same addresses.
-    let (what, help, is_rival) = match kind {
+    let (what, steps, is_rival) = match kind {
         "addresses" => ("has a different list of addresses", align("addresses"), true),
         "password" => ("has a different password", align("password"), true),
         "version" => ("speaks a different version of VRRP", align("version"), true),
@@ -181,31 +190,31 @@ fn mismatch(id: &str, node: &str, kind: &str, router: &str, is_master: bool) -> 
         "delivery" => ("differs in the use of unicast and multicast", align("kind of peers"), true),
         "unheard" => (
             "has a lower priority, but does not yield",
-            format!(
+            by_hand(format!(
                 "let IP protocol 112 from {node} reach {router}, and look for dropped advertisements in its log"
-            ),
+            )),
             true,
         ),
         "local" => (
             "also runs on that node, with the same router ID",
-            format!("stop and disable it on {node}: it may remove the cluster's addresses"),
+            by_hand(format!(
+                "stop and disable it on {node}: it may remove the cluster's addresses"
+            )),
             false,
         ),
         "router-id" => (
             "uses the same router ID for other addresses, and is ignored",
-            format!(
-                "give one of the groups another router ID: change {router}, or run 'crm configure edit {id}'"
-            ),
+            change("give one of the groups another router ID".into()),
             false,
         ),
         "ttl" => (
             "sends advertisements that arrive with a TTL below 255, and is ignored",
-            format!("connect {router} to the same network, or use unicast peers on both"),
+            by_hand(format!("connect {router} to the same network, or use unicast peers on both")),
             false,
         ),
         _ => (
             "sends advertisements that are not valid, and is ignored",
-            format!("check the VRRP settings of {router}"),
+            by_hand(format!("check the VRRP settings of {router}")),
             false,
         ),
     };
@@ -217,7 +226,7 @@ fn mismatch(id: &str, node: &str, kind: &str, router: &str, is_master: bool) -> 
         (false, _) => (Code::VrrpMismatch, String::new()),
     };
     let text = format!("{id} on {node}: the VRRP router {router} {what}{consequence}");
-    Problem::new(code, id, text, help)
+    Problem::new(code, id, text, steps)
 }
 
 #[cfg(test)]

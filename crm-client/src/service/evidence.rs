@@ -56,16 +56,6 @@ pub struct NodeRun {
     pub failed_since: bool,
 }
 
-impl Evidence {
-    /// Removes the texts that a user may not read.
-    pub(crate) fn retain_texts(&mut self, may_read: impl Fn(&str) -> bool) {
-        self.doubt.take_if(|text| !may_read(text));
-        self.checks.retain(|check| {
-            may_read(&check.subject) && check.reason.as_deref().is_none_or(&may_read)
-        });
-    }
-}
-
 impl NodeRun {
     /// Combines the recorded runs of a service's primitives on one node. Each of `parts` has the instances of one
     /// primitive. Returns `None` if the service does not run there, and none of its primitives has a record.

@@ -22,6 +22,7 @@ pub(crate) mod runs;
 pub(crate) mod since;
 
 use crm_core::model::status::history::base;
+use crm_core::scalar::step::{self, Step};
 use crm_core::scheduler::model::{Cluster, NodeIx, RscIx};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -63,9 +64,18 @@ pub struct Risk {
     /// The failure, and the reason.
     pub text: String,
     /// What to do.
-    pub help: String,
+    #[serde(flatten, serialize_with = "crate::problems::steps::serialize")]
+    #[schemars(with = "crate::problems::steps::Rendered")]
+    pub steps: Vec<Step>,
     /// It follows from the configuration or a hold, and not from a failure.
     pub chosen: bool,
+}
+
+impl Risk {
+    /// The steps in one line.
+    pub fn help(&self) -> String {
+        step::help(&self.steps)
+    }
 }
 
 /// The state of one service.

@@ -31,10 +31,11 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_api::observation::{Check, Need, NodeReport, Outcome};
+use crm_api::observation::{Check, Need, NodeReport, Outcome, UNKNOWN_IMPORT};
 use crm_core::acl::{READINESS_COMMAND, defined_values};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, history::base};
+use crm_core::scalar::step::Step;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -91,6 +92,8 @@ pub(crate) struct Defect<'a> {
     pub reason: String,
     /// A start on the node is known to fail. With any other defect, it may succeed.
     pub is_conclusive: bool,
+    /// The check is an administrator's `readiness-command`.
+    pub is_private: bool,
 }
 
 /// Something that is not the same on all nodes.
@@ -123,6 +126,8 @@ pub struct Readiness<'a> {
     pub(crate) differences: Vec<Difference<'a>>,
     cib: &'a Element,
     observed: &'a Observed,
+    /// The values of `readiness-command`, which are only read on demand.
+    own_commands: OnceCell<BTreeSet<&'a str>>,
     /// The evidence of each primitive, which is only built on demand.
     evidence: OnceCell<BTreeMap<&'a str, Vec<CheckEvidence>>>,
 }
@@ -143,6 +148,7 @@ impl<'a> Readiness<'a> {
             differences: Vec::new(),
             cib,
             observed,
+            own_commands: OnceCell::new(),
             evidence: OnceCell::new(),
         };
         for checks in by_subject.values() {
@@ -199,7 +205,8 @@ impl<'a> Readiness<'a> {
 
             let is_current = self.observed.reports[node].outdated.is_none();
             let is_conclusive = is_current && self.prevents_start(check, is_missing_on_active_node);
-            self.defects.push(Defect { node, check, reason, is_conclusive });
+            let is_private = self.is_private(check.need, &check.subject);
+            self.defects.push(Defect { node, check, reason, is_conclusive, is_private });
         }
 
         // With a correct owner, the nodes that deviate have got a defect instead.
@@ -208,14 +215,30 @@ impl<'a> Readiness<'a> {
         }
     }
 
+    /// Whether a check is an administrator's own command. That can have a password in any form, so no finding quotes it.
+    fn is_private(&self, need: Need, subject: &str) -> bool {
+        need == Need::Test
+            && self
+                .own_commands
+                .get_or_init(|| defined_values(self.cib, READINESS_COMMAND))
+                .contains(subject)
+    }
+
+    /// What a check of some resources is about, in words.
+    fn describe(&self, need: Need, subject: &str, resources: &[String]) -> String {
+        if self.is_private(need, subject) {
+            own_command(resources)
+        } else {
+            describe(need, subject)
+        }
+    }
+
     /// Whether the defect in a check concerns something that every start uses.
     fn prevents_start(&self, check: &Check, is_missing_on_active_node: bool) -> bool {
         match (check.need, &check.outcome) {
             (Need::Agent, _) | (Need::Program, Outcome::Failed(_)) => true,
             // A server's own test is a part of its start. An administrator's command may test anything.
-            (Need::Test, Outcome::Failed(_)) => {
-                !defined_values(self.cib, READINESS_COMMAND).contains(check.subject.as_str())
-            }
+            (Need::Test, Outcome::Failed(_)) => !self.is_private(check.need, &check.subject),
             // On a standby, the test may only lack what an earlier resource provides.
             (Need::Test, Outcome::Missing(_)) => is_missing_on_active_node,
             (_, outcome) => matches!(outcome, Outcome::Missing(_)),
@@ -241,7 +264,13 @@ impl<'a> Readiness<'a> {
 
         for &NodeCheck { node, check } in checks {
             if let Some(reason) = data_files_defect(check, active) {
-                self.defects.push(Defect { node, check, reason, is_conclusive: false });
+                self.defects.push(Defect {
+                    node,
+                    check,
+                    reason,
+                    is_conclusive: false,
+                    is_private: false,
+                });
             }
         }
     }
@@ -374,7 +403,7 @@ impl<'a> Readiness<'a> {
 
             if is_current {
                 for skipped in &report.unchecked {
-                    let subject = describe(skipped.need, &skipped.subject);
+                    let subject = self.describe(skipped.need, &skipped.subject, &skipped.resources);
                     let evidence = CheckEvidence {
                         is_expected: skipped.is_expected,
                         ..CheckEvidence::unknown(node, subject, &skipped.reason, report.checked_at)
@@ -406,7 +435,7 @@ impl<'a> Readiness<'a> {
 
         CheckEvidence {
             node: node.into(),
-            subject: describe(check.need, &check.subject),
+            subject: self.describe(check.need, &check.subject, &check.resources),
             result,
             reason: reason.cloned(),
             is_expected: result == CheckResult::CouldNotTell && self.may_be_absent(check),
@@ -444,6 +473,10 @@ fn add_evidence(
     }
 }
 
+fn own_command(resources: &[String]) -> String {
+    format!("the {READINESS_COMMAND} of {}", resources.join(", "))
+}
+
 /// What a check is about, in words.
 fn describe(need: Need, subject: &str) -> String {
     match need {
@@ -477,13 +510,13 @@ fn runs_any(cib: &Element, node: &str, resources: &[String]) -> bool {
 
 impl Defect<'_> {
     /// What the administrator should do about it.
-    pub(crate) fn remedy(&self) -> String {
+    pub(crate) fn remedy(&self) -> Step {
         const MOVE_DATA_FILES: &str = "set the same paths on all nodes; if these files are outside the volume, first stop the database and move them there";
 
         let node = self.node;
         let subject = &self.check.subject;
 
-        match self.check.need {
+        let work = match self.check.need {
             Need::Agent | Need::Program | Need::Alert => format!("install or repair it on {node}"),
             Need::File if matches!(self.check.outcome, Outcome::Failed(_)) => {
                 format!("correct the configuration on {node}")
@@ -499,16 +532,22 @@ impl Defect<'_> {
                 format!("check the interface, the cable and the switch port of {node}")
             }
             Need::DataFiles => MOVE_DATA_FILES.into(),
-            Need::Import => {
-                format!("run '{subject}' on {node}, or rename the file if it is no longer used")
+            Need::Import if subject == UNKNOWN_IMPORT => {
+                return Step::repair(subject).with_placeholders(&["FILE"]).on(node);
             }
+            Need::Import => return Step::repair(subject).on(node),
             Need::Certificate => format!("install the current certificate on {node}"),
             Need::Secret => "set the secret again".into(),
-            Need::Test => format!("run '{subject}' on {node}, and correct what it reports"),
+            Need::Test if self.is_private => format!(
+                "run {} on {node}, and correct what it reports",
+                own_command(&self.check.resources)
+            ),
+            Need::Test => return Step::inspect(subject, "shows what to correct").on(node),
             Need::Directory | Need::Disk | Need::Resource | Need::Other => {
                 format!("correct that on {node}")
             }
-        }
+        };
+        Step::manual(work)
     }
 }
 

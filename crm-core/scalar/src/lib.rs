@@ -13,6 +13,7 @@ pub mod gtid;
 mod implementation;
 pub mod secret;
 pub mod semi_sync;
+pub mod step;
 
 use std::cmp::Ordering;
 

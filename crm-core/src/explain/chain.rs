@@ -1,6 +1,7 @@
 //! Chains of reasons: from a reason that the scheduler noted back to something named.
 
 use crate::model::status::history::base;
+use crate::scalar::step;
 use crate::scheduler::Plan;
 use std::sync::Arc;
 
@@ -192,7 +193,8 @@ fn step(plan: &Plan, reason: Reason, held: bool) -> Step {
             let dependency = plan.ticket_dependencies.iter().find(|d| d.ticket == ticket);
             let origin = dependency
                 .map_or(Origin::Rule { rule: "P-59" }, |d| Origin::Cib { id: d.id.clone() });
-            end(Clause::new(text, origin).citing(true).remedied_by("grant the ticket to this site"))
+            let remedy = step::Step::manual("grant the ticket to this site");
+            end(Clause::new(text, origin).citing(true).remedied_by(remedy))
         }
         Reason::Devices(node) => {
             let name = place(plan, node);
@@ -338,7 +340,7 @@ fn operation(plan: &Plan, history: HistoryIx, at: usize, remark: Remark) -> Clau
     let origin = Origin::Operation { id: op.id.clone(), node: plan[recorded.node].name.clone() };
     let mut clause = Clause::new(format!("{task}{every} of {rsc} on {node} {what}"), origin);
     let failed = recorded.rsc.filter(|_| remark == Remark::Failed);
-    clause.remedy = failed.map(|rsc| cleanup(plan, rsc, recorded.node));
+    clause.remedy = failed.map(|rsc| Box::new(cleanup(plan, rsc, recorded.node)));
     clause
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use crate::scalar::step::Step;
 use crate::scheduler::Plan;
 use crate::scheduler::model::NodeIx;
 
@@ -23,7 +24,7 @@ pub struct Clause {
     pub(super) cites: bool,
     /// What a person can do about it, if its origin does not tell.
     #[serde(skip)]
-    pub(super) remedy: Option<String>,
+    pub(super) remedy: Option<Box<Step>>,
 }
 
 impl Clause {
@@ -40,8 +41,8 @@ impl Clause {
         Clause { cites, ..self }
     }
 
-    pub(super) fn remedied_by(self, remedy: impl Into<String>) -> Clause {
-        Clause { remedy: Some(remedy.into()), ..self }
+    pub(super) fn remedied_by(self, remedy: Step) -> Clause {
+        Clause { remedy: Some(Box::new(remedy)), ..self }
     }
 
     /// The same with the statement that it explains in front.

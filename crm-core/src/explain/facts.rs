@@ -3,6 +3,7 @@
 use crate::Score;
 use crate::model::properties::name;
 use crate::scalar::parse_bool;
+use crate::scalar::step;
 use crate::scheduler::Plan;
 use crate::scheduler::model::{
     Cause, Contribution, Fact, HistoryIx, NEVER_SEEN, NodeFact, NodeIx, Reason, Remark, Role,
@@ -93,7 +94,7 @@ fn limited(plan: &Plan, rsc: RscIx) -> Clause {
         Some(meta) => {
             let id = configured(plan, meta.holder.unwrap_or(rsc));
             let verb = if role == Role::Stopped { "start" } else { "promote" };
-            let remedy = format!("run 'crm resource {verb} {id}'");
+            let remedy = step::Step::repair(format!("crm resource {verb} {id}"));
             setting(plan, meta, "target-role", role.as_str()).remedied_by(remedy)
         }
         None if r.orphan => Clause::new(unconfigured(plan, rsc), named(plan, rsc)),
@@ -504,7 +505,7 @@ pub(super) fn ban(plan: &Plan, rsc: RscIx, node: NodeIx) -> Option<Contribution>
 fn banned(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> (Clause, Option<Reason>) {
     let source = Source::of(plan, rsc, node, cause);
     let mut clause = Clause::new(source.to_string(), source.origin);
-    clause.remedy = source::remedy(plan, rsc, node, cause);
+    clause.remedy = source::remedy(plan, rsc, node, cause).map(Box::new);
     let further = match cause {
         Cause::Failure => failure(plan, rsc, node),
         Cause::FailureThreshold => failed_operation(plan, rsc, node),
@@ -556,12 +557,13 @@ fn failed_operation(plan: &Plan, rsc: RscIx, node: NodeIx) -> Option<Reason> {
 }
 
 /// What a person can do about the end of a chain that keeps something from running.
-pub(super) fn remedy(plan: &Plan, chain: &[Clause]) -> Option<String> {
+pub(super) fn remedy(plan: &Plan, chain: &[Clause]) -> Option<step::Step> {
     let end = chain.iter().rfind(|clause| clause.origin.is_some())?;
-    if end.remedy.is_some() {
-        return end.remedy.clone();
+    if let Some(remedy) = end.remedy.as_deref() {
+        return Some(remedy.clone());
     }
-    Some(match end.origin.as_ref()? {
+
+    let work = match end.origin.as_ref()? {
         Origin::Node { node } => {
             let place = plan.node_named(node).map_or_else(|| node.to_string(), |n| place(plan, n));
             format!("make {place} available")
@@ -577,5 +579,6 @@ pub(super) fn remedy(plan: &Plan, chain: &[Clause]) -> Option<String> {
         Origin::Option { name } => format!("check the option {name}"),
         Origin::Cib { id } => format!("check '{id}'"),
         Origin::Rule { .. } | Origin::Operation { .. } => return None,
-    })
+    };
+    Some(step::Step::manual(work))
 }

@@ -1,5 +1,6 @@
 //! Why a resource is where it is, or why it does not run.
 
+use crate::scalar::step::Step;
 use crate::scheduler::Plan;
 use std::sync::Arc;
 
@@ -36,7 +37,8 @@ pub struct ResourceReport {
     /// For a primitive that has a node and cannot start there now: what holds it.
     pub held: Vec<Clause>,
     /// For one that does not run and should: what a person can do about it.
-    pub remedy: Option<String>,
+    #[serde(serialize_with = "rendered")]
+    pub remedy: Option<Step>,
     /// For a resource that gets no node: what keeps it from each one.
     pub obstacles: Vec<Obstacle>,
     /// What is to be done to it, and why.
@@ -65,7 +67,13 @@ pub struct Obstacle {
     /// What is in the way, back to the event.
     pub because: Vec<Clause>,
     /// What a person can do about it.
-    pub remedy: Option<String>,
+    #[serde(serialize_with = "rendered")]
+    pub remedy: Option<Step>,
+}
+
+#[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
+fn rendered<S: serde::Serializer>(remedy: &Option<Step>, serializer: S) -> Result<S::Ok, S::Error> {
+    remedy.as_ref().map(Step::to_string).serialize(serializer)
 }
 
 impl Obstacle {

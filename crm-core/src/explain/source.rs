@@ -1,6 +1,7 @@
 //! Where a contribution comes from, in words.
 
 use crate::Score;
+use crate::scalar::step::Step;
 use crate::scheduler::Plan;
 use crate::scheduler::input::failcount;
 use std::sync::Arc;
@@ -143,14 +144,14 @@ fn node_score(plan: &Plan, node: NodeIx) -> Source {
 }
 
 /// What a person can do about a cause that rules a node out.
-pub(super) fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> Option<String> {
+pub(super) fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> Option<Step> {
     if let Some(id) = unpromoted_primary(plan, node, cause) {
         let leaves = plan.resource(id).map(|clone| plan.leaves(clone)).unwrap_or_default();
         let is_demoted = leaves.iter().any(|&leaf| plan[leaf].goal == Some(Role::Unpromoted));
         return Some(if is_demoted {
-            format!("run 'crm resource promote {id}'")
+            Step::repair(format!("crm resource promote {id}"))
         } else {
-            format!("let {id} be promoted; 'crm why {id}' shows its promotion scores")
+            Step::inspect(format!("crm why {id}"), format!("shows why {id} is not promoted"))
         });
     }
     let text = match cause {
@@ -158,7 +159,7 @@ pub(super) fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> Opt
         Cause::NodeFull | Cause::EnoughInstances if plan.bundle_of(rsc).is_some() => {
             "add a node, or raise replicas-per-host"
         }
-        Cause::Location(ix) => return Some(location_remedy(plan, &plan[ix], node)),
+        Cause::Location(ix) => return Some(Step::manual(location_remedy(plan, &plan[ix], node))),
         Cause::Colocation(..) => "let the other resource run there, or change the colocation",
         Cause::Ticket(_) => "grant the ticket to this site",
         Cause::MultiplyActive => "stop the extra instances manually, then clean up",
@@ -174,7 +175,7 @@ pub(super) fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> Opt
         Cause::Orphan => "configure it again",
         _ => return None,
     };
-    Some(text.into())
+    Some(Step::manual(text))
 }
 
 /// A rule that tests an attribute usually reports a fault, such as a failed check, and is right to ban the node.
@@ -206,12 +207,12 @@ pub(super) fn unpromoted_primary(plan: &Plan, node: NodeIx, cause: Cause) -> Opt
 }
 
 /// What to do about a failure.
-pub(super) fn cleanup(plan: &Plan, rsc: RscIx, node: NodeIx) -> String {
+pub(super) fn cleanup(plan: &Plan, rsc: RscIx, node: NodeIx) -> Step {
     let (id, place) = (configured(plan, rsc), place(plan, node));
-    format!(
-        "fix the failure on {place} ('crm history agents {id}' there has the agent's output), then run \
-         'crm resource cleanup {id}'"
-    )
+    let fix = format!(
+        "fix the failure on {place} ('crm history agents {id}' there has the agent's output)"
+    );
+    Step::repair(format!("crm resource cleanup {id}")).after(fix)
 }
 
 /// The causes that a fixed sentence describes.

@@ -42,8 +42,7 @@ pub fn check(session: &Session, budget: Duration) -> Result<Vec<Message>, Failur
     match answer {
         Some(Ok(Some(findings))) => {
             for finding in findings.iter().take(WARNINGS) {
-                let (reasons, remedies) =
-                    (finding.cause.reasons.join("; "), finding.cause.remedies.join("; "));
+                let (reasons, remedies) = (finding.cause.reasons.join("; "), finding.cause.help());
                 let text =
                     format!("new single point of failure: {} ({reasons})", headline(finding));
                 messages.push(Message::warning(text).help(remedies));

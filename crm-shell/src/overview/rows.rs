@@ -78,15 +78,12 @@ pub fn of_entry(entry: &Entry<'_>, width: usize) -> Vec<Row> {
 }
 
 fn advice(lead: &str, problem: &Problem, width: usize) -> Vec<Row> {
-    if problem.help.is_empty() {
+    if problem.steps.is_empty() {
         return Vec::new();
     }
 
-    let mut help = problem.help.clone();
-    for command in problem.commands() {
-        help = help.replace(&format!("'{command}'"), &format!("'{}'", unbroken(command)));
-    }
-    wrapped(lead, &help, Tone::Plain, width)
+    let steps: Vec<String> = problem.steps.iter().map(|step| step.render(unbroken)).collect();
+    wrapped(lead, &steps.join("; "), Tone::Plain, width)
 }
 
 /// Each code once, with its subjects.

@@ -238,7 +238,7 @@ fn nothing_that_matters_is_called_no_trouble() {
         let troubles = of(&text).troubles;
         let found = troubles.iter().find(|t| t.text.contains(expected));
         let found = found.unwrap_or_else(|| panic!("{expected}: {troubles:#?}"));
-        assert!(found.help.contains("crm "), "{expected}");
+        assert!(found.help().contains("crm "), "{expected}");
     }
 }
 

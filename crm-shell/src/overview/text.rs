@@ -118,7 +118,8 @@ fn troubles(overview: &Overview, look: Look, out: &mut String) {
     out.push_str(&format!("\n{}\n", paint("Problems:", "1;31", look)));
     let is_crowded = remote::is_crowded(overview);
     let mut subjects: BTreeMap<Code, Vec<&str>> = BTreeMap::new();
-    for Problem { code, severity, text, help, subject, .. } in cause_first(&overview.troubles) {
+    for problem in cause_first(&overview.troubles) {
+        let Problem { code, severity, text, subject, .. } = problem;
         let alike = subjects.entry(*code).or_default();
         alike.push(subject.as_deref().unwrap_or_default());
         if is_crowded && alike.len() > ALIKE {
@@ -130,6 +131,7 @@ fn troubles(overview: &Overview, look: Look, out: &mut String) {
             Severity::Notice => "0",
         };
         let label = paint(&format!("[{}: {code}]", severity.as_str()), "2", look);
+        let help = problem.help();
         out.push_str(&format!("  * {} {label}\n      {help}\n", paint(text, colour, look)));
     }
     for (code, alike) in subjects.iter().filter(|(_, alike)| is_crowded && alike.len() > ALIKE) {

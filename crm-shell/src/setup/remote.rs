@@ -158,7 +158,7 @@ pub(super) fn join(
     // The node has joined even if its problems cannot be listed.
     for problem in problems::ask(&mut *session.access).unwrap_or_default() {
         if problem.code == Code::NodeNotFenceable && problem.subject.as_ref() == Some(name) {
-            session.warn(format!("{}; {}", problem.text, problem.help));
+            session.warn(format!("{}; {}", problem.text, problem.help()));
         }
     }
     print_json(session, true, &cluster, name)

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crm_client::files;
 use crm_client::systemd::{has_systemd, systemctl};
+use crm_core::scalar::step::Step;
 use crm_language::message::Message;
 
 use super::settings::{Effect, Setting, Settings, UNIT};
@@ -15,8 +16,10 @@ const RUNTIME_DIRECTORY: &str = "/run/systemd/system/crm.service.d";
 const SKIP_FILE: &str = "zzz-restart-in-place.conf";
 
 /// What to do about an inherited setting.
-pub(crate) const HELP: &str = "remove the setting, or move it to /etc/systemd/system/crm.service.d if it is meant \
-                               for crm; then run 'systemctl daemon-reload'";
+pub(crate) fn remedy() -> Step {
+    let work = "remove the setting, or move it to /etc/systemd/system/crm.service.d if it is meant for crm";
+    Step::repair("systemctl daemon-reload").after(work)
+}
 
 /// The settings of a unit; none without systemd.
 pub(crate) fn read(unit: &str) -> Result<Settings, String> {
@@ -51,7 +54,7 @@ pub(crate) fn allows_restart(session: &mut Session) -> Outcome {
     if session.ask(&format!("{problem}. Restart")) {
         return Ok(());
     }
-    Err(Message::error(format!("not restarted: {problem}")).help(HELP).into())
+    Err(Message::error(format!("not restarted: {problem}")).help(remedy().to_string()).into())
 }
 
 /// Makes the next start skip the commands that are meant for a joining node, such as a delay after fencing.

@@ -60,13 +60,18 @@ const AFTERMATH = new Set([
   "resource-unclean",
 ]);
 
-/** A command in a piece of advice is in single quotes. These read the history, and the daemon's log. */
-const [READS_HISTORY, READS_LOG] = [/'crm (history|incident)\b/, /'crm corosync log'/];
+/** Whether a step runs one of these commands, with any arguments. @param {ProblemStep} step @param {string[]} names */
+const runs = ({ command }, ...names) => names.some((name) => command === name || command?.startsWith(`${name} `));
+
+/** @param {ProblemStep} step */
+const readsHistory = (step) => runs(step, "crm history", "crm incident");
+/** @param {ProblemStep} step */
+const readsLog = (step) => runs(step, "crm corosync log");
 
 /** What leads to the past of a problem. @param {Problem} problem @returns {Child} */
-const evidence = ({ code, scope, subject, help }) => [
-  subject && (AFTERMATH.has(code) || READS_HISTORY.test(help)) && incidentButton(scope, subject),
-  READS_LOG.test(help) && canReportLogs() && reportButton({}),
+const evidence = ({ code, scope, subject, steps }) => [
+  subject && (AFTERMATH.has(code) || steps.some(readsHistory)) && incidentButton(scope, subject),
+  steps.some(readsLog) && canReportLogs() && reportButton({}),
 ];
 
 /** The next step for a problem. @param {Problem} problem @returns {Child} */
@@ -115,19 +120,20 @@ function nextStep({ code, scope, subject }) {
   }
 }
 
-/** Advice that only leads from the shell to what the console shows already. */
-const SHELL_ADVICE = /^'crm (why \S+|status --watch)' (has the details|shows the progress)$/;
+/** Whether a step only leads from the shell to what the console shows already. @param {ProblemStep} step */
+const isShownAlready = (step) => runs(step, "crm why", "crm status --watch") || (readsHistory(step) && maySeeIncidents());
 
 /** @param {Problem} problem */
 function advice(problem) {
   const cause = problem.cause && live.overview?.troubles.find((other) => key(other) === key(problem.cause ?? problem));
   if (cause) return `Cause: ${cause.text}`;
-  if (problem.code === "operation-failed" && (maySeeIncidents() || canReadOutput()))
+  // A step before the usual ones, such as the end of a move, must not be left out.
+  const isPlainFailure = problem.code === "operation-failed" && problem.steps[0]?.kind === "inspect";
+  if (isPlainFailure && (maySeeIncidents() || canReadOutput()))
     return "Read the agent's output, fix the cause, then clean up.";
-  return problem.help
-    .split("; ")
-    .filter((part) => !SHELL_ADVICE.test(part) && !(READS_HISTORY.test(part) && maySeeIncidents()))
-    .map((part) => (READS_LOG.test(part) && canReportLogs() ? "The report has the daemon's log." : part))
+  return problem.steps
+    .filter((step) => !isShownAlready(step))
+    .map((step) => (readsLog(step) && canReportLogs() ? "The report has the daemon's log." : step.text))
     .join("; ");
 }
 

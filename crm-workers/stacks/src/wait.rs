@@ -132,8 +132,8 @@ pub fn lack_of_protection(assessment: &Assessment, resources: &[String]) -> Opti
         .find(|service| service.serving != Serving::Up || service.protected != Some(true))?;
 
     let (reason, help) = match (problem(assessment, &services), &service.risk) {
-        (_, Some(risk)) if service.serving == Serving::Up => (risk.text.clone(), risk.help.clone()),
-        (Some(problem), _) => (problem.text.clone(), problem.help.clone()),
+        (_, Some(risk)) if service.serving == Serving::Up => (risk.text.clone(), risk.help()),
+        (Some(problem), _) => (problem.text.clone(), problem.help()),
         _ => {
             let reason = service.reason.as_ref().or(service.evidence.doubt.as_ref());
             (reason.cloned().unwrap_or_default(), "see 'crm status'".into())
@@ -194,7 +194,7 @@ fn report_protection(
     let mut services = services(&assessment, resources);
     services.sort_by_key(|service| &service.name);
     if let Some(problem) = problem(&assessment, &services) {
-        dialog.say(&Message::warning(&problem.text).help(&problem.help));
+        dialog.say(&Message::warning(&problem.text).help(problem.help()));
     }
 
     let names = Vec::from_iter(services.iter().map(|service| &*service.name)).join(", ");

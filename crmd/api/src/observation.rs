@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 use crate::proto::Event;
 use crate::unit_query::Strays;
 
+/// The subject of a check of [`Need::Import`] if the imported files are not known.
+pub const UNKNOWN_IMPORT: &str = "crm import FILE --apply";
+
 /// The most bytes of a report or a ledger.
 pub const MAX_BYTES: usize = 1 << 20;
 /// The directory of the archived incidents, in that of the history.

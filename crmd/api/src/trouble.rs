@@ -56,9 +56,10 @@ impl Field for Vec<String> {
 
 /// Declares the problems. The names of the variants and of their fields are part of the protocol.
 ///
-/// In a sentence, `{field}` is the field's value or values, and `{field:clearstate}` is [`clearstate`] of them.
+/// Advice follows the statement after a `+`. It is for the log and for clients that show the daemon's sentence as it is.
+/// In both, `{field}` is the field's value or values, and `{field:clearstate}` is [`clearstate`] of them.
 macro_rules! troubles {
-    ($($(#[$doc:meta])* $kind:ident $({ $($field:ident: $type:ty),* })? = $sentence:literal;)*) => {
+    ($($(#[$doc:meta])* $kind:ident $({ $($field:ident: $type:ty),* })? = $statement:literal $(+ $advice:literal)?;)*) => {
         /// A problem that a daemon reports. Its `Display` form is the sentence for users.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum Trouble {
@@ -67,17 +68,17 @@ macro_rules! troubles {
             Other(String),
         }
 
-        /// The name of every kind, with its sentence.
-        pub const SENTENCES: &[(&str, &str)] = &[$((stringify!($kind), $sentence),)*];
+        /// The name of every kind, with its statement.
+        pub const SENTENCES: &[(&str, &str)] = &[$((stringify!($kind), $statement),)*];
 
         impl Trouble {
-            /// Its kind, its sentence with placeholders, and its fields.
-            fn parts(&self) -> (&'static str, &'static str, Fields) {
+            /// Its kind, its statement and advice with placeholders, and its fields.
+            fn parts(&self) -> (&'static str, [&'static str; 2], Fields) {
                 let (kind, sentence, fields): (_, _, Vec<(&str, Vec<String>)>) = match self {
                     $(Trouble::$kind $({ $($field),* })? => {
-                        (stringify!($kind), $sentence, vec![$($((stringify!($field), $field.encode())),*)?])
+                        (stringify!($kind), [$statement, concat!($($advice)?)], vec![$($((stringify!($field), $field.encode())),*)?])
                     })*
-                    Trouble::Other(text) => ("Other", "{text}", vec![("text", text.encode())]),
+                    Trouble::Other(text) => ("Other", ["{text}", ""], vec![("text", text.encode())]),
                 };
                 let entry = |(name, values): (&str, _)| (name.to_string(), TroubleField { values });
                 (kind, sentence, fields.into_iter().map(entry).collect())
@@ -105,16 +106,16 @@ troubles! {
     TooSlow = "this daemon was too slow to synchronize with the cluster: it is excluded for now";
     /// A member runs a release before 0.5.
     Refused { node: String, version: String } =
-        "{node} runs crm {version}, which cannot form a cluster with releases after 0.5: upgrade all nodes through 0.5, \
-         or with the whole cluster stopped";
+        "{node} runs crm {version}, which cannot form a cluster with releases after 0.5"
+        + ": upgrade all nodes through 0.5, or with the whole cluster stopped";
     /// A member's daemon does not respond.
-    Hangs { node: String } = "{node} is excluded from the cluster: its daemon hangs. Restart it there";
+    Hangs { node: String } = "{node} is excluded from the cluster: its daemon hangs" + ". Restart it there";
     /// Members do not respond, and are about to be excluded.
     WaitingForDaemon { nodes: Vec<String> } =
         "waiting for the daemon of {nodes}; the other nodes will shortly continue without it";
     /// Members do not respond, and their votes are needed.
     NeedsDaemon { nodes: Vec<String> } =
-        "waiting for the daemon of {nodes}: without it there is no quorum. Restart it there";
+        "waiting for the daemon of {nodes}: without it there is no quorum" + ". Restart it there";
     /// Planning waits briefly for absent nodes.
     WaitingForNodes { nodes: Vec<String> } = "waiting a moment for {nodes}";
     /// The node that has detected the problem cannot write the configuration.
@@ -145,35 +146,39 @@ troubles! {
         "an internal check of the daemon on {node} has failed at {locations}";
     /// Absent nodes may have commits that no member has.
     MayHaveCommits { nodes: Vec<String> } =
-        "the configuration cannot be changed here before {nodes} is back: it may have changed it without this node. \
-         If it is powered off, confirm that: {nodes:clearstate}";
+        "the configuration cannot be changed here before {nodes} is back: it may have changed it without this node"
+        + ". If it is powered off, confirm that: {nodes:clearstate}";
     /// The same in a partition that accepts provisional commits.
     LimitedChanges { nodes: Vec<String> } =
         "except for fence devices and for holds such as standby, the configuration cannot be changed here before {nodes} \
-         is back: it may have changed it without this node. If it is powered off, confirm that: {nodes:clearstate}";
+         is back: it may have changed it without this node"
+        + ". If it is powered off, confirm that: {nodes:clearstate}";
     /// This node started without its peers, which may have continued without it.
     StartedAlone { nodes: Vec<String> } =
         "resources are not started before {nodes} is back: this node started alone, and its configuration may be \
-         outdated. To continue, make sure that it is powered off and confirm that: {nodes:clearstate}";
+         outdated"
+        + ". To continue, make sure that it is powered off and confirm that: {nodes:clearstate}";
     /// This node started without its peers, which had stopped cleanly and are therefore not fenced.
     AwaitsStopped { nodes: Vec<String> } =
         "resources are not started before {nodes} is back: it had stopped cleanly, so it is not fenced, but it may \
-         have been started since behind a broken link. To continue, make sure that it is powered off and confirm that: \
-         {nodes:clearstate}";
+         have been started since behind a broken link"
+        + ". To continue, make sure that it is powered off and confirm that: {nodes:clearstate}";
     /// This node serves without its peers, which may have newer data.
     UnpromotedAlone { resources: Vec<String>, nodes: Vec<String> } =
-        "{resources} is not promoted before {nodes} is back: this node started alone, so its data may be outdated. To \
-         continue with the data here, make sure that it is powered off and confirm that: {nodes:clearstate}";
+        "{resources} is not promoted before {nodes} is back: this node started alone, so its data may be outdated"
+        + ". To continue with the data here, make sure that it is powered off and confirm that: {nodes:clearstate}";
     /// Absent nodes may have commits that a member's disk has lost.
     LostCopy { nodes: Vec<String> } =
         "the configuration cannot be changed before {nodes} is back: a disk here is new or was damaged, and {nodes} \
-         may have newer commits. If it is lost permanently, confirm that: {nodes:clearstate}";
+         may have newer commits"
+        + ". If it is lost permanently, confirm that: {nodes:clearstate}";
     /// So many members' disks have failed that no commit can be acknowledged.
     TooFewDisks = "the configuration cannot be changed, because too few disks work. Fence devices and holds such as \
                    standby are excepted";
     /// No node has an intact copy of the configuration.
     LostCopies = "the configuration cannot be changed: every copy of it was damaged, so the newest commits may be \
-                  missing. Compare 'crm configure show' with a backup, then make the file accept in the directory of \
+                  missing"
+        + ". Compare 'crm configure show' with a backup, then make the file accept in the directory of \
                   the configuration (/var/lib/crm/cib) and start the daemon again";
     /// Resources have outlasted this node's lease.
     NotStopped { resources: Vec<String> } =
@@ -194,26 +199,28 @@ troubles! {
     CannotBeFenced { node: String, error: String } = "{node} cannot be fenced: {error}";
     /// A node is lost, and its resources are recovered only after an administrator has confirmed that it is off.
     Unconfirmed { node: String } =
-        "{node} is lost, and is not confirmed to be off: its resources are not started here. Make sure that it is \
-         powered off, then confirm that: {node:clearstate}";
+        "{node} is lost, and is not confirmed to be off: its resources are not started here"
+        + ". Make sure that it is powered off, then confirm that: {node:clearstate}";
     /// A node is lost, and its resources are recovered when its lease has expired.
     Leased { node: String } = "{node} is lost: waiting for its lease to expire";
     /// A node has not stopped resources that were unmanaged when it went offline.
     HeldUnmanaged { resources: Vec<String>, node: String } =
         "{resources} may still be running on the offline node {node} (unmanaged when the node went offline) and will \
-         not be started elsewhere. Bring the node back, or power it off and run {node:clearstate}";
+         not be started elsewhere"
+        + ". Bring the node back, or power it off and run {node:clearstate}";
     /// A node could not stop resources before it went offline.
     HeldByFailedStop { resources: Vec<String>, node: String } =
         "{resources} may still be running on the offline node {node} (a stop failed there) and will not be started \
-         elsewhere. Bring the node back, or power it off and run {node:clearstate}";
+         elsewhere"
+        + ". Bring the node back, or power it off and run {node:clearstate}";
     /// A node is lost, and its fencing is due or in progress.
     NotYetFenced { node: String } = "{node} is lost and not yet fenced";
     /// A node is lost, and this partition may not fence it.
     NotFenced { node: String } = "{node} is lost, and without quorum it is not fenced";
     /// A node has announced a restart of its daemon.
     Restarts { node: String, minutes: u64 } =
-        "the daemon of {node} restarts: its services keep running unmonitored, for {minutes} min at most. If {node} \
-         is powered off, confirm that: {node:clearstate}";
+        "the daemon of {node} restarts: its services keep running unmonitored, for {minutes} min at most"
+        + ". If {node} is powered off, confirm that: {node:clearstate}";
     /// A fence device is running.
     BeingFenced { node: String, action: String } = "{node} is being fenced ({action})";
     /// A fence device has failed after a long wait, and the same or another one is running.
@@ -225,8 +232,8 @@ troubles! {
     OwnWatchdog { error: String } = "the watchdog of this node: {error}";
     /// Another node could not reset itself.
     NoWatchdog { node: String } =
-        "{node} has no working watchdog, so a lost node cannot be assumed to have reset itself; 'crm status' on \
-         {node} shows the reason";
+        "{node} has no working watchdog, so a lost node cannot be assumed to have reset itself"
+        + "; 'crm status' on {node} shows the reason";
     /// A fence message on an SBD disk would not reach a node.
     IgnoresSbd { node: String, device: String } = "{node} does not watch its SBD slot, so {device} cannot fence it";
     /// Two nodes could both have quorum in a partition.
@@ -235,7 +242,8 @@ troubles! {
          have quorum";
     /// Watchdogs cannot fence, because each of two nodes has quorum alone.
     IdleWatchdogs = "stonith-watchdog-timeout has no effect with two_node: both nodes have quorum alone, and neither \
-                     would be reset. A third vote changes that";
+                     would be reset"
+        + ". A third vote changes that";
     /// An agent or a check reports a [condition](crm_scalar::condition). It had lasted for `delay_s` when it was first
     /// reported, if that is known.
     Condition {
@@ -250,26 +258,52 @@ pub fn clearstate(nodes: &[String]) -> String {
     commands.collect::<Vec<_>>().join(" and ")
 }
 
-/// Splits a sentence into the text before its first placeholder, and each placeholder with the text after it.
-fn placeholders(sentence: &str) -> (&str, impl Iterator<Item = (&str, &str)>) {
+/// Replaces the placeholders of a sentence.
+fn fill(sentence: &str, fields: &Fields) -> String {
+    let values = |name: &str| fields.get(name).map_or(&[][..], |field| &field.values);
     let mut pieces = sentence.split('{');
-    (pieces.next().unwrap_or_default(), pieces.filter_map(|piece| piece.split_once('}')))
+    let mut text = pieces.next().unwrap_or_default().to_string();
+
+    for (name, rest) in pieces.filter_map(|piece| piece.split_once('}')) {
+        text += &match name.strip_suffix(":clearstate") {
+            Some(name) => clearstate(values(name)),
+            None => values(name).join(", "),
+        };
+        text += rest;
+    }
+    text
 }
 
 impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (_, sentence, fields) = self.parts();
-        let values = |name: &str| fields.get(name).map_or(&[][..], |field| &field.values);
-        let (head, mut rest) = placeholders(sentence);
-        f.write_str(head)?;
-        rest.try_for_each(|(name, text)| match name.strip_suffix(":clearstate") {
-            Some(name) => write!(f, "{}{text}", clearstate(values(name))),
-            None => write!(f, "{}{text}", values(name).join(", ")),
-        })
+        f.write_str(&fill(&sentence.concat(), &fields))
     }
 }
 
 impl Trouble {
+    /// What is wrong, without advice.
+    pub fn statement(&self) -> String {
+        let (_, [statement, _], fields) = self.parts();
+        fill(statement, &fields)
+    }
+
+    /// The nodes that it is about.
+    pub fn nodes(&self) -> Vec<String> {
+        self.values(&["node", "nodes", "peer"])
+    }
+
+    /// The resources that it is about.
+    pub fn resources(&self) -> Vec<String> {
+        self.values(&["resource", "resources", "device"])
+    }
+
+    fn values(&self, names: &[&str]) -> Vec<String> {
+        let (_, _, mut fields) = self.parts();
+        let named = names.iter().filter_map(|name| fields.remove(*name));
+        named.flat_map(|field| field.values).collect()
+    }
+
     /// Whether a node or resource occurs in one of its fields, such as an agent's error message.
     pub fn mentions(&self, name: &str) -> bool {
         let mut values = self.parts().2.into_values().flat_map(|field| field.values);

@@ -4,10 +4,11 @@ use std::path::Path;
 
 use crm_api::proto::{TroubleField, TroubleReport};
 use crm_api::trouble::{SENTENCES, Trouble};
-use crm_client::problems::{self, Code, Problem, advised};
+use crm_client::problems::{self, Code, Problem};
+use crm_core::scalar::step::{Kind, Step};
 use crm_shell::table::{self, Action, Argument, Found, Level};
 
-use super::cluster::Layout;
+use super::cluster::{Found as Operation, Layout};
 
 /// Checks a command line against the shell's table: its names, the number of its arguments, and their fixed words.
 /// A word in braces stands for any value.
@@ -49,6 +50,36 @@ pub fn check(line: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// Checks what holds for every step, and its command if that is one of the shell.
+pub fn check_step(step: &Step) {
+    assert!(step.kind != Kind::Destructive || step.precondition.is_some(), "{step}");
+    assert!(
+        !step.purpose.as_ref().is_some_and(|text| text.contains("'crm ")),
+        "a command in prose: {step}"
+    );
+    let Some(command) = &step.command else { return };
+
+    let dangerous = [
+        "node clearstate",
+        "node fence",
+        "node delete",
+        "cluster continue",
+        "cluster remove",
+        "repair ",
+    ];
+    let is_dangerous = dangerous.iter().any(|words| command.starts_with(&format!("crm {words}")));
+    assert!(!is_dangerous || step.kind == Kind::Destructive, "{step}");
+
+    let mut line = command.clone();
+    for placeholder in &step.placeholders {
+        assert!(line.contains(placeholder), "{step}");
+        line = line.replace(placeholder, "{value}");
+    }
+    if line.starts_with("crm ") {
+        assert_eq!(check(&line), Ok(()), "{step}");
+    }
+}
+
 #[test]
 fn wrong_advice_is_recognized() {
     assert_eq!(check("crm node clearstate n2"), Ok(()));
@@ -83,15 +114,53 @@ fn every_problem_of_a_daemon_advises_valid_commands() {
             };
             (name.to_string(), TroubleField { values: vec![value.into()] })
         };
-        let fields =
-            names.chain(["node", "severity", "code", "progress", "advice"]).map(field).collect();
+        let fields = names
+            .chain(["node", "severity", "code", "progress", "advice", "nodes"])
+            .map(field)
+            .collect();
         let trouble =
             TroubleReport { kind: kind.to_string(), fields, text: String::new() }.trouble();
         assert!(!matches!(trouble, Trouble::Other(_)), "{kind}");
-        for command in problems_with((&trouble).into()).iter().flat_map(Problem::commands) {
-            assert_eq!(check(command), Ok(()), "{kind}: {command}");
+        for problem in problems_with((&trouble).into()) {
+            assert!(!problem.text.contains("'crm "), "{kind}: {}", problem.text);
+            problem.steps.iter().for_each(check_step);
         }
     }
+}
+
+/// The string literals and the quotations in some code that begin with `crm`.
+fn literals(code: &str) -> impl Iterator<Item = &str> {
+    ['"', '\''].into_iter().flat_map(move |quote| {
+        let openings =
+            code.match_indices("crm ").filter(move |(at, _)| code[..*at].ends_with(quote));
+        openings.filter_map(move |(at, _)| code[at..].split(quote).next())
+    })
+}
+
+#[test]
+fn a_move_that_has_failed_is_ended_before_the_cleanup() {
+    let mut layout = Layout::web();
+    layout.set("web", &[Operation::Started, Operation::StartFailed, Operation::Stopped]);
+    let first_command = |layout: &Layout| {
+        let all = problems::ask(&mut layout.cluster()).unwrap();
+        let failure = all.iter().find(|problem| problem.code == Code::OperationFailed).unwrap();
+        assert_eq!(failure.nodes, ["n2"]);
+        failure.commands()[0].to_string()
+    };
+    assert_eq!(first_command(&layout), "crm incident web");
+
+    layout.constraints +=
+        "<rsc_location id='cli-prefer-web' rsc='web' role='Started' node='n2' score='INFINITY'/>";
+    assert_eq!(first_command(&layout), "crm resource clear web");
+}
+
+#[test]
+fn a_test_is_only_mentioned_for_a_node_that_is_in_order() {
+    let mentions_test = |node: &str| {
+        let trouble = Trouble::CannotBeFenced { node: node.into(), error: "no answer".into() };
+        problems_with((&trouble).into())[0].help().contains("only a test")
+    };
+    assert!(mentions_test("n1") && !mentions_test("lost"));
 }
 
 /// This covers the problems that need a rare state, and the daemon's warnings that have no type of their own.
@@ -100,6 +169,12 @@ fn every_command_in_the_sources_of_problems_is_valid() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let sources = [
         "crm-client/src/problems",
+        "crm-client/assess/src",
+        "crm-client/language/src/lint",
+        "crm-client/language/src/lint.rs",
+        "crm-core/src/explain",
+        "resource-agents/drbd/src",
+        "resource-agents/src/ipvs",
         "crmd/core/src/controller",
         "crmd/src/engine",
         "crm-messaging/src/engine",
@@ -112,8 +187,8 @@ fn every_command_in_the_sources_of_problems_is_valid() {
             continue;
         }
         let text = std::fs::read_to_string(&path).unwrap().replace("\\\n", "");
-        // A command has no double quote; such a match is code that looks for commands.
-        for command in advised(&text).filter(|command| !command.contains('"')) {
+        let code = text.split("#[cfg(test)]").next().unwrap();
+        for command in literals(code).filter(|_| !path.to_string_lossy().contains("test")) {
             count += 1;
             wrong.extend(
                 check(command).err().map(|why| format!("{}: {command}: {why}", path.display())),

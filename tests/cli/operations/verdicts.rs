@@ -29,9 +29,10 @@ pub fn agreed(cluster: &Running) -> Vec<Value> {
     for problem in &problems {
         let text = field(problem, "text");
         assert!(status.contains(&text) && outage.text.contains(&text), "{text}");
-        assert!(field(problem, "help").contains('\''), "no next command: {problem}");
-        for command in crm_client::problems::advised(&field(problem, "help")) {
-            assert_eq!(super::advice::check(command), Ok(()), "{problem}");
+        let steps = problem["steps"].as_array().unwrap();
+        assert!(steps.iter().any(|step| step["command"].is_string()), "no next command: {problem}");
+        for step in steps {
+            super::advice::check_step(&serde_json::from_value(step.clone()).unwrap());
         }
     }
 

@@ -14,10 +14,12 @@ from .evidence import NEVER, Evidence, Period, ReportedOutage
 
 # Advice that repairs something. The rest only shows details, has placeholders, or gives a node up for good.
 REPAIR = re.compile(
-    r"(?:'|accept the loss: )((?:crm (?:resource (?:cleanup|refresh|clear|start|manage)|node (?:clearstate|online|ready|fence)|cluster (?:start|restart|continue)"
-    r"|repair|configure delete|maintenance off)|systemctl (?:disable|unmask|stop))(?: [a-z0-9@._-]+)*(?=')"
-    r"|crm cluster fence-test(?=')|crm_attribute -n [\w-]+ -v node\d)"
+    r"(?:crm (?:resource (?:cleanup|refresh|clear|start|manage)|node (?:clearstate|online|ready|fence)|cluster (?:start|restart|continue)"
+    r"|repair|configure delete|maintenance off)|systemctl (?:disable|unmask|stop))(?: [a-z0-9@._-]+)*"
+    r"|crm cluster fence-test|crm_attribute -n [\w-]+ -v node\d"
 )
+# The advice of an agent is a sentence, which the administrator reads.
+QUOTED_REPAIR = re.compile(f"'({REPAIR.pattern})'")
 # Advice that gives up the newest rows, because their node is lost.
 OVERRIDES = ("crm repair accept", "crm_attribute")
 LOSSLESS = re.compile(r"has every transaction|[Nn]othing (is|will be) lost")
@@ -187,13 +189,15 @@ class Administrator:
     def advice(self, problems: list[Problem]) -> Iterator[tuple[str, Host | None]]:
         for problem in problems:
             subject = next((node for node in self.nodes if node.name == problem["subject"]), None)
-            place = next((node for node in self.nodes if f"on {node}" in problem["help"]), subject)
+            for step in problem["steps"]:
+                place = next((node for node in self.nodes if node.name in step["nodes"]), subject)
+                commands = filter(REPAIR.fullmatch, [step["command"]]) if step["command"] else QUOTED_REPAIR.findall(step["text"])
 
-            for command in filter(self.is_true, REPAIR.findall(f"{problem['help']} {problem['text']}")):
-                if not command.startswith(("crm cluster start", "crm cluster restart", "systemctl")):
-                    yield command, None
-                elif place and self.attempt("systemctl is-system-running | grep -E 'running|degraded'", place).status == 0:
-                    yield command, place
+                for command in filter(self.is_true, commands):
+                    if not command.startswith(("crm cluster start", "crm cluster restart", "systemctl")):
+                        yield command, None
+                    elif place and self.attempt("systemctl is-system-running | grep -E 'running|degraded'", place).status == 0:
+                        yield command, place
 
     def is_true(self, command: str) -> bool:
         """Some commands assert that a node is off, and the administrator confirms only what is so."""

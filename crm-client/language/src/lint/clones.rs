@@ -1,8 +1,9 @@
 //! Settings of clones that have no effect.
 
 use crm_core::cib::Element;
+use crm_core::scalar::step::Step;
 
-use super::{Finding, Rule, finding, operations};
+use super::{Finding, Rule, edit, finding, operations};
 use crate::configuration::{Configuration, Object};
 use crate::meta;
 
@@ -22,7 +23,7 @@ pub(super) fn misplaced_options(clone: &Object<'_>) -> Option<Finding> {
             Rule::CloneOptionIgnored,
             clone.id,
             text,
-            "write them after 'meta', with 'configure edit'",
+            [edit(clone.id, "lets you write them after 'meta'")],
         )
     })
 }
@@ -49,7 +50,7 @@ pub(super) fn expected_promotion(
     (!users.is_empty()).then(|| {
         let text =
             format!("it is not promotable, but its promoted role is named by {}", users.join(", "));
-        finding(Rule::NotPromotable, clone.id, text, "add: meta promotable=true")
+        finding(Rule::NotPromotable, clone.id, text, [Step::manual("add: meta promotable=true")])
     })
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
+use crm_core::scalar::step::Step;
 use petgraph::algo::tarjan_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
 
@@ -35,7 +36,7 @@ pub fn check(configuration: &Configuration) -> Vec<Finding> {
         let names = Vec::from_iter(names.iter().copied()).join(", ");
         let text = format!("{names} wait for each other, and cannot start or move together");
         let help = format!("remove or reverse one of these orders: {}", causes.join(", "));
-        Some(finding(Rule::OrderCycle, causes.first()?, text, help))
+        Some(finding(Rule::OrderCycle, causes.first()?, text, [Step::manual(help)]))
     };
     tarjan_scc(&graph).into_iter().filter(|cycle| cycle.len() > 1).filter_map(report).collect()
 }

@@ -2,6 +2,7 @@
 
 use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
+use crm_core::scalar::step::Step;
 
 use super::relations::{Ties, colocated};
 use super::{Finding, Rule, finding};
@@ -86,26 +87,24 @@ impl<'a> Dependencies<'a> {
             let party = (provider.id, provider.manages() == Manages::Drbd);
             let (own, other) = (self.whole(mount.id), self.whole(provider.id));
             let (role, action) = if party.1 { (":Promoted", ":promote") } else { ("", "") };
-            let mut statements = Vec::new();
+            let mut steps = Vec::new();
             if !self.colocations.reach(mount.id, party) {
-                statements
-                    .push(format!("'colocation {own}-with-{other} inf: {own} {other}{role}'"));
+                steps.push(Step::repair(format!(
+                    "crm configure colocation {own}-with-{other} inf: {own} {other}{role}"
+                )));
             }
             if !self.orders.reach(mount.id, party) {
-                statements.push(match own == other {
-                    true => format!("{} before {} in {own}", provider.id, mount.id),
-                    false => format!(
-                        "'order {own}-after-{other} Mandatory: {other}{action} {own}:start'"
-                    ),
-                });
+                steps.push(match own == other {
+true => Step::manual(format!("put {} before {} in {own}", provider.id, mount.id)),
+false => Step::repair(format!("crm configure order {own}-after-{other} Mandatory: {other}{action} {own}:start")),
+});
             }
-            (provider.id, statements)
+            (provider.id, steps)
         };
         let providers = self.primitives.iter().filter(|it| it.may_provide(device));
-        let (provider, statements) = providers.map(missing).min_by_key(|(_, it)| it.len())?;
+        let (provider, steps) = providers.map(missing).min_by_key(|(_, it)| it.len())?;
         let text = format!("it may be mounted where {provider} has not made {device} usable");
-        let help = format!("it needs {}", statements.join(" and "));
-        (!statements.is_empty()).then(|| finding(Rule::DeviceUnconstrained, mount.id, text, help))
+        (!steps.is_empty()).then(|| finding(Rule::DeviceUnconstrained, mount.id, text, steps))
     }
 
     /// A colocation without an order starts and stops resources on one node at the same time.
@@ -129,10 +128,11 @@ impl<'a> Dependencies<'a> {
         let text = format!(
             "{follower} runs with {leader}, but neither waits for the other to start or stop"
         );
-        let help = format!(
-            "if it needs {leader}, add 'order {follower}-after-{leader} Mandatory: {leader}:{action} {follower}:start'"
+        let command = format!(
+            "crm configure order {follower}-after-{leader} Mandatory: {leader}:{action} {follower}:start"
         );
-        Some(finding(Rule::ColocationAlone, object.id, text, help))
+        let step = Step::repair(command).provided(format!("it needs {leader}"));
+        Some(finding(Rule::ColocationAlone, object.id, text, [step]))
     }
 
     fn booths(&self) -> impl Iterator<Item = &'a str> {
@@ -151,8 +151,9 @@ impl<'a> Dependencies<'a> {
             if object.element.attr("loss-policy") == Some("demote") { "promote" } else { "start" };
         let text =
             format!("if booth stops, {id} keeps running while another site acquires its ticket");
-        let help = format!("add 'order {id}-after-booth Mandatory: {booth}:start {id}:{action}'");
-        Some(finding(Rule::TicketOutlivesBooth, object.id, text, help))
+        let command =
+            format!("crm configure order {id}-after-booth Mandatory: {booth}:start {id}:{action}");
+        Some(finding(Rule::TicketOutlivesBooth, object.id, text, [Step::repair(command)]))
     }
 
     /// Whether any part of `then` waits for any part of `first`.
@@ -195,7 +196,7 @@ impl<'a> Dependencies<'a> {
             let help = "add a colocation, or put both into a group, if they belong together";
             let serves_site = self.booths().any(|booth| booth == self.whole(a));
             (is_apart && !serves_site && !is_decided(a, b))
-                .then(|| finding(Rule::OrderAlone, object.id, text, help))
+                .then(|| finding(Rule::OrderAlone, object.id, text, [Step::manual(help)]))
         };
         references(object.element).windows(2).filter_map(alone).collect()
     }
@@ -203,7 +204,7 @@ impl<'a> Dependencies<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::configuration;
+    use super::super::tests::{configuration, parse_statements};
 
     const DRBD: &str = "primitive d ocf:linbit:drbd params drbd_resource=r0\nclone k d meta promotable=true\n\
         primitive db ocf:heartbeat:mysql";
@@ -212,9 +213,10 @@ mod tests {
 
     fn found(rule: &str, lines: &[&str]) -> Vec<String> {
         let all = super::check(&configuration(&lines.join("\n")));
+        parse_statements(&all);
         all.into_iter()
             .filter(|finding| finding.rule.as_str() == rule)
-            .map(|finding| finding.help)
+            .map(|finding| finding.help())
             .collect()
     }
 
@@ -232,16 +234,13 @@ mod tests {
                 )
             };
             let (with, after) = (
-                "'colocation g-with-k inf: g k:Promoted'",
-                "'order g-after-k Mandatory: k:promote g:start'",
+                "run 'crm configure colocation g-with-k inf: g k:Promoted'",
+                "run 'crm configure order g-after-k Mandatory: k:promote g:start'",
             );
-            assert_eq!(advice(&[]), [format!("it needs {with} and {after}")]);
-            assert_eq!(advice(&[WITH, "order o Mandatory: k g"]), [format!("it needs {after}")]);
-            assert_eq!(
-                advice(&[WITH, "order o Mandatory: k:promote g"]),
-                [format!("it needs {after}")]
-            );
-            assert_eq!(advice(&["colocation c inf: g k", AFTER]), [format!("it needs {with}")]);
+            assert_eq!(advice(&[]), [format!("{with}; {after}")]);
+            assert_eq!(advice(&[WITH, "order o Mandatory: k g"]), [after]);
+            assert_eq!(advice(&[WITH, "order o Mandatory: k:promote g"]), [after]);
+            assert_eq!(advice(&["colocation c inf: g k", AFTER]), [with]);
             assert_eq!(advice(&["colocation c 100: g k:Promoted", AFTER]).len(), 1);
             assert_eq!(
                 advice(&[WITH, "order o Mandatory: k:promote db:start"]).len(),
@@ -262,7 +261,7 @@ mod tests {
             |device, group| found("device-unconstrained", &[volumes, &mount(device), group]);
         for device in ["/dev/my-vg/data", "/dev/mapper/my--vg-data"] {
             assert_eq!(advice(device, "").len(), 1);
-            assert_eq!(advice(device, "group g fs vg"), ["it needs vg before fs in g"]);
+            assert_eq!(advice(device, "group g fs vg"), ["put vg before fs in g"]);
             assert_eq!(advice(device, "group g vg fs"), [""; 0]);
         }
         assert_eq!(advice("/dev/mapper/my--vg--2-data", ""), [""; 0]);
@@ -276,7 +275,9 @@ mod tests {
         };
         assert_eq!(
             advice(WITH),
-            ["if it needs k, add 'order g-after-k Mandatory: k:promote g:start'"]
+            [
+                "if it needs k, then run 'crm configure order g-after-k Mandatory: k:promote g:start'"
+            ]
         );
         assert_eq!(advice("colocation c inf: a b g\norder o Mandatory: a b").len(), 1);
         for sound in [

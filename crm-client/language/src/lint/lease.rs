@@ -2,6 +2,7 @@
 
 use crm_core::lease::{self, StopOrder};
 use crm_core::rules::Moment;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler;
 
 use super::{Finding, Rule, finding};
@@ -34,7 +35,7 @@ pub(super) fn check(configuration: &Configuration) -> Option<Finding> {
         needed.as_secs_f64()
     );
     let help = "raise quorum-lease (every failover waits for it), lower the stop timeouts, or configure fencing";
-    Some(finding(Rule::ShortLease, "property quorum-lease", text, help))
+    Some(finding(Rule::ShortLease, "property quorum-lease", text, [Step::manual(help)]))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Finds services that move back to a node as soon as it returns.
 
 use crm_core::cib::Element;
+use crm_core::scalar::step::Step;
 
 use super::{Finding, Rule, finding};
 use crate::Kind;
@@ -45,6 +46,9 @@ pub(super) fn check(configuration: &Configuration) -> Option<Finding> {
         "there is no resource-stickiness: {} may be stopped and moved whenever a node joins, for example after its reboot",
         ids.join(", ")
     );
-    let help = "run 'crm configure rsc_defaults resource-stickiness=100', or set it to 0 to keep this behavior";
-    (!ids.is_empty()).then(|| finding(Rule::NoStickiness, "rsc_defaults", text, help))
+    let steps = [
+        Step::repair("crm configure rsc_defaults resource-stickiness=100"),
+        Step::manual("set it to 0 to keep this behavior"),
+    ];
+    (!ids.is_empty()).then(|| finding(Rule::NoStickiness, "rsc_defaults", text, steps))
 }

@@ -3,6 +3,7 @@
 use crm_api::proto::StateReply;
 use crm_core::cib::{parse, restart};
 use crm_core::model::status::Standing;
+use crm_core::scalar::step::Step;
 
 use super::*;
 use crate::access::FileAccess;
@@ -50,7 +51,7 @@ impl Scene {
             resource: resource.into(),
             node: node.into(),
             reason: format!("{node} is not ready for {resource}"),
-            remedy: "repair it".into(),
+            remedy: Step::manual("repair it"),
             is_conclusive: false,
         });
         self

@@ -1,13 +1,14 @@
 //! Shortens the report about a resource that does not serve. Its reasons are the answer, and its scores only bury them.
 
 use crm_core::explain::{Origin, Reason, ResourceReport};
+use crm_core::scalar::step::Step;
 
 /// What the text has had so far.
 #[derive(Default)]
 struct Seen {
     operations: Vec<Reason>,
     obstacles: Vec<(String, Vec<Reason>)>,
-    remedies: Vec<String>,
+    remedies: Vec<Step>,
 }
 
 /// Removes the scores, and the repetitions of a failed operation, an obstacle or a remedy.

@@ -19,6 +19,7 @@ use crm_core::cib::Element;
 use crm_core::explain::{self, NodeReport, Origin, Reason, ResourceReport};
 use crm_core::model::properties::Properties;
 use crm_core::model::status::{self, Standing, planning};
+use crm_core::scalar::step;
 use crm_core::scheduler::model::{Cluster, NodeIx, NodeKind, Role, RscIx, View as _};
 use crm_core::scheduler::{self, Input, Plan, Schedule};
 use serde_json::{Value, json};
@@ -196,10 +197,9 @@ impl Predictor<'_> {
 
         let way_back =
             assessment.ways_back.get(&service.name).filter(|_| self.filter.shows_reasons());
-        if let Some(command) = way_back {
+        if let Some(step) = way_back {
             let name = &service.name;
-            explanation.text =
-                format!("{name} is down; '{command}' ends the outage\n\n{}", explanation.text);
+            explanation.text = format!("{name} is down; {step}\n\n{}", explanation.text);
         } else if service.is_running() {
             explanation.text = format!("{}\n\n{}", verdict::text(&service, now), explanation.text);
         }
@@ -224,7 +224,7 @@ impl Predictor<'_> {
             let outdated = it.problems.iter().filter(|it| {
                 it.code == Code::DataOutdated && it.is_about(Scope::Resource, &data.id)
             });
-            lines.extend(outdated.map(|problem| format!("What to do: {}.", problem.help)));
+            lines.extend(outdated.map(|problem| format!("What to do: {}.", problem.help())));
         }
         if !lines.is_empty() {
             explanation.text = format!("{}\n{}\n", explanation.text.trim_end(), lines.join("\n"));
@@ -262,8 +262,11 @@ impl Predictor<'_> {
                 (Properties::in_force(self.base()).action_limits(), BTreeMap::new());
             waits.extend(work.limits(limits, self.state().map_or(&none, |it| &it.load_limits)));
             waits.extend(work.operations(now_ms));
+        } else {
+            // The other kinds can name resources and fence devices.
+            waits.retain(|wait| matches!(wait.kind, Kind::Lease | Kind::Nodes));
+            waits.retain(|wait| wait.nodes.iter().all(|node| self.filter.shows(node)));
         }
-        waits.retain(|wait| self.filter.shows_text(&wait.to_string()));
         (waits, troubles)
     }
 
@@ -354,12 +357,10 @@ impl Predictor<'_> {
             resource.role != resource.next_role
                 || resource.assigned != resource.active_on.first().copied()
         };
-        if has_work && plan.leaves(rsc).iter().any(is_affected) {
-            let notes = self.ask(self.base(), &Question::default())?.notes;
-            notes
-                .iter()
-                .filter(|note| self.filter.shows_text(note))
-                .for_each(|note| explanation.note(Some(&plain(plan, note))));
+        if has_work && self.filter.shows_reasons() && plan.leaves(rsc).iter().any(is_affected) {
+            for note in self.ask(self.base(), &Question::default())?.notes {
+                explanation.note(Some(&plain(plan, &note)));
+            }
         }
         Ok(explanation)
     }
@@ -377,7 +378,7 @@ impl Predictor<'_> {
             Assessment::new(&upgraded(self.base())?, self.daemon.as_ref(), self.settings.now.epoch)
                 .problems;
         let unconfirmed = all.iter().find(|problem| problem.code == Code::FencingUnconfirmed);
-        let confirmation = unconfirmed.map(|problem| problem.help.clone());
+        let confirmation = unconfirmed.map(|problem| problem.steps.clone());
         let parts: Vec<RscIx> = plan.descendants(rsc).into_iter().chain([rsc]).collect();
         let is_own = |problem: &Problem| {
             let names = parts.iter().flat_map(|&part| [&plan[part].id, &plan[part].xml_id]);
@@ -394,21 +395,23 @@ impl Predictor<'_> {
         let is_condition =
             |problem: &&Problem| problem.condition.is_some() && problem.severity > Severity::Notice;
         let condition = all.iter().filter(is_condition).find(|problem| is_own(problem));
-        let agents_advice = condition.map(|problem| problem.help.clone());
+        let agents_advice = condition.map(|problem| problem.steps.clone());
 
         let mut problems: Vec<Problem> =
             all.into_iter().filter(|it| is_own(it) && is_news(it)).collect();
-        problems.retain(|problem| self.filter.shows_text(&problem.text));
+        problems.retain(|problem| problem.is_shown_by(&self.filter));
         for problem in &mut problems {
+            problem.restrict(&self.filter);
+
             // The other advice is to ask this question.
             if problem.code == Code::ResourceNotPromoted && self.filter.shows_reasons() {
                 let cause = crm_assess::explain(plan, plan.leaves(rsc), true);
                 problem
                     .text
                     .extend(cause.reasons.iter().map(|reason| format!("\n  because {reason}")));
-                problem.help = agents_advice.clone().unwrap_or_else(|| cause.remedies.join("; "));
-            } else if confirmation.as_ref() != Some(&problem.help) {
-                problem.help.clear();
+                problem.steps = agents_advice.clone().unwrap_or(cause.remedies);
+            } else if confirmation.as_ref() != Some(&problem.steps) {
+                problem.steps.clear();
             }
             problem.text = plain(plan, &problem.text);
         }
@@ -426,10 +429,10 @@ impl Explanation {
             return;
         }
         let mut lead = String::new();
-        for (at, Problem { text, help, .. }) in problems.iter().enumerate() {
+        for (at, Problem { text, steps, .. }) in problems.iter().enumerate() {
             lead.push_str(&format!("{text}\n"));
-            if !help.is_empty() && problems.get(at + 1).is_none_or(|next| next.help != *help) {
-                lead.push_str(&format!("  what would help: {help}\n"));
+            if !steps.is_empty() && problems.get(at + 1).is_none_or(|next| next.steps != *steps) {
+                lead.push_str(&format!("  what would help: {}\n", step::help(steps)));
             }
         }
         lead.extend(waits.iter().map(|wait| format!("{wait}\n")));

@@ -38,7 +38,7 @@ fn answer(service: &Service, now: i64) -> Vec<String> {
     if let Some(doubt) = evidence.doubt.as_ref().or(service.reason.as_ref()) {
         vec![format!("{state}: {doubt}")]
     } else if let Some(risk) = &service.risk {
-        let help = format!("  what would help: {}", risk.help);
+        let help = format!("  what would help: {}", risk.help());
         vec![format!("{state}: it would not survive {}", risk.text), help]
     } else if let Some(command) = &evidence.test_command {
         let help = format!("  to test that, with a short interruption: '{command}'");

@@ -20,12 +20,13 @@ use crm_core::model::marks::{self, Kind, Mark};
 use crm_core::model::status::history::base;
 use crm_core::scalar::Implementation;
 use crm_core::scalar::condition::{NO_GREETING, VOLUME_STALLED};
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::{Cluster, Role, RscIx, View as _};
 
 use crate::describe::node_list;
-use crate::problems::Assessment;
 use crate::problems::agents::Implementations;
-use crate::problems::reported::WATCH;
+use crate::problems::{Assessment, steps};
+
 use crate::service::readiness::{CheckEvidence, CheckResult};
 use crate::service::{Service, dependencies};
 
@@ -50,7 +51,7 @@ pub(super) enum Persistence {
 pub(super) struct Doubt {
     pub persistence: Persistence,
     pub text: String,
-    pub help: String,
+    pub steps: Vec<Step>,
 }
 
 /// The doubt about each service that has one, by its name. `proof::set_evidence` must have run, because it sets the
@@ -79,10 +80,11 @@ pub(super) fn by_service(assessment: &Assessment, now: i64) -> BTreeMap<String, 
     // These doubts are not passed on: a missing monitor does not keep the service, or its dependents, from moving.
     for service in assessment.services.iter().filter(|service| service.lacks_monitor) {
         let text = service.reason.clone().unwrap_or_default();
-        let help = format!("add one with '{}'", monitor_command(&assessment.cluster, service));
+        let steps =
+            vec![Step::repair(monitor_command(&assessment.cluster, service)).which("adds one")];
         doubts.insert(
             service.name.clone(),
-            Doubt { persistence: Persistence::Permanent, text, help },
+            Doubt { persistence: Persistence::Permanent, text, steps },
         );
     }
     doubts
@@ -107,7 +109,7 @@ fn avoided_node(cluster: &Cluster, service: &Service, marks: &[Mark]) -> Option<
     Some(Doubt {
         persistence: Persistence::UntilRepaired,
         text: format!("it could not serve on {node} ({fault})"),
-        help: format!("if {node} is repaired, run 'crm resource cleanup {resource}'"),
+        steps: vec![steps::cleanup(resource).provided(format!("{node} is repaired"))],
     })
 }
 
@@ -181,7 +183,7 @@ fn doubt_about_check(
     Doubt {
         persistence,
         text: format!("{} on {} is not checked: {reason}", check.subject, check.node),
-        help: "'crm cluster health' checks again".into(),
+        steps: vec![steps::check_again()],
     }
 }
 
@@ -223,7 +225,7 @@ fn failing_router_check(assessment: &Assessment, service: &Service) -> Option<Do
             return Some(Doubt {
                 persistence: Persistence::UntilRepaired,
                 text: format!("{router} on {}: {}", condition.node, condition.text),
-                help: problem.help.clone(),
+                steps: problem.steps.clone(),
             });
         }
     }
@@ -250,7 +252,7 @@ fn unstarted_copy(assessment: &Assessment, service: &Service) -> Option<Doubt> {
     Some(Doubt {
         persistence: Persistence::Transient,
         text: format!("{} has not started on {} yet", data.id, copy.node),
-        help: WATCH.into(),
+        steps: vec![steps::watch()],
     })
 }
 
@@ -268,9 +270,10 @@ fn unreported_redis_replica(assessment: &Assessment, service: &Service) -> Optio
             "the agent of {} does not report whether a replica has all data",
             redis.xml_id
         ),
-        help:
-            "check master_link_status in 'redis-cli info replication' on the replica before a move"
-                .into(),
+        steps: vec![Step::inspect(
+            "redis-cli info replication",
+            "shows master_link_status on the replica, which you should check before a move",
+        )],
     })
 }
 
@@ -300,6 +303,8 @@ fn unreported_replication(
             "the installed agent of {} does not report whether the replica on {nodes} has all data",
             database.id
         ),
-        help: format!("check the replication on {nodes} yourself, or use the agent ocf:crm:mysql"),
+        steps: vec![Step::manual(format!(
+            "check the replication on {nodes} yourself, or use the agent ocf:crm:mysql"
+        ))],
     })
 }

@@ -148,7 +148,7 @@ fn present(digest: &str) -> Outcome {
 fn a_hold_is_a_notice_and_a_failure_is_a_warning() {
     Pair::new().expect(UNTESTED, "");
     let held = Pair::new().attribute("n2", "standby", "on").expect(EXPOSED, "service-unprotected");
-    assert!(held[0].help.contains("'crm node online n2'"), "{held:?}");
+    assert!(held[0].help().contains("'crm node online n2'"), "{held:?}");
     Pair::new().attribute("n1", "maintenance", "on").expect("unknown", "node-maintenance");
     Pair::new()
         .attribute("n2", "maintenance", "on")
@@ -279,7 +279,7 @@ fn a_peer_whose_disk_has_stalled_is_no_broken_link() {
     let problems = pair.assess().problems;
     let lost_peer =
         problems.iter().find(|problem| problem.text.contains(PEER_UNREACHABLE)).unwrap();
-    assert_eq!(lost_peer.help, "the disk of n2 has stalled; repair that first");
+    assert_eq!(lost_peer.help(), "the disk of n2 has stalled; repair that first");
 }
 
 #[test]
@@ -461,7 +461,7 @@ fn the_reason_of_an_agent_that_forbids_a_promotion_is_given() {
 
     let problems = explained(refusing()).expect(EXPOSED, "condition-warning protection-lost");
     assert!(problems[1].text.contains("n1 fails: disk on n2: replication has stopped"));
-    assert!(problems[1].help.starts_with("run 'START REPLICA' on n2"));
+    assert!(problems[1].help().starts_with("run 'START REPLICA' on n2"));
 
     let mut outage = explained(refusing().attribute("n1", "master-disk", "-INFINITY"));
     outage.cib = crm_assess::predict(

@@ -89,8 +89,8 @@ impl Intent {
             };
             if let Some(cause) = cause {
                 let text = format!("{name} {state}, because {cause}");
-                let help = format!("'crm why {name}' has the details");
-                *problem = Problem::new(Code::ResourceStoppedOnPurpose, &name, text, help);
+                let steps = [crate::problems::steps::why(&name)];
+                *problem = Problem::new(Code::ResourceStoppedOnPurpose, &name, text, steps);
             }
         }
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crm_api::unit_query::Units;
 use crm_core::agents::{Database, Facts, Manages};
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::RscIx;
 use crm_language::units::Unit;
 
@@ -57,12 +58,15 @@ pub(super) fn check(
             }
             let text =
                 format!("{fact}: its server can prevent the start of {id}, or be mistaken for it");
-            let mut help = format!("run 'systemctl disable --now {}' on {node}", unit.id);
+            let mut disable = Step::repair(format!("systemctl disable --now {}", unit.id)).on(node);
             if unit.active && runs_on(it, rsc, node) {
-                help +=
-                    &format!("; if that server is serving as {id}, the cluster then restarts it");
+                disable = disable.with_warning(format!(
+                    "if that server is serving as {id}, the cluster then restarts it"
+                ));
             }
-            survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
+            survey
+                .problems
+                .push(Problem::new(Code::UnitEnabled, id, text, [disable]).with_nodes([node]));
         }
     }
 }

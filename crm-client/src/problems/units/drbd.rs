@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crm_api::unit_query::Units;
 use crm_core::agents::{Facts, Manages};
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::RscIx;
 
 use super::{Assessment, Code, Problem, Survey, is_probed_on};
@@ -28,8 +29,10 @@ pub(super) fn check(
             let text = format!(
                 "{UNIT} is enabled on {node}: systemd starts and stops DRBD, although the cluster manages it as {id}"
             );
-            let help = format!("run 'systemctl disable {UNIT}' on {node}");
-            survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
+            let disable = Step::repair(format!("systemctl disable {UNIT}")).on(node);
+            survey
+                .problems
+                .push(Problem::new(Code::UnitEnabled, id, text, [disable]).with_nodes([node]));
         }
     }
 }

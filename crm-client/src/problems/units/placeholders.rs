@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crm_api::unit_query::Units;
+use crm_core::scalar::step::Step;
 use crm_core::scheduler::model::RscIx;
 
 use super::{Assessment, Code, Problem, Survey, runs_on};
@@ -33,10 +34,14 @@ pub(super) fn check(
             let text = format!(
                 "{unit} is enabled on {node}: after a reboot, the daemon that the cluster has replaced would run beside it"
             );
-            let help = format!(
-                "on {node}, repeat 'crm import FILE --apply', or run 'systemctl disable {unit}'"
+            let import =
+                Step::repair("crm import FILE --apply").with_placeholders(&["FILE"]).on(node);
+            let disable = Step::repair(format!("systemctl disable {unit}"))
+                .on(node)
+                .provided("you do not repeat the import");
+            survey.problems.push(
+                Problem::new(Code::UnitEnabled, id, text, [import, disable]).with_nodes([node]),
             );
-            survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
         }
     }
 }

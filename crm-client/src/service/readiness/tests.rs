@@ -92,10 +92,38 @@ fn a_program_that_only_the_unit_of_the_standby_names_is_missed() {
 }
 
 #[test]
+fn a_readiness_command_is_quoted_nowhere() {
+    let cib = parse(
+        "<cib><configuration><resources><primitive id='web'><meta_attributes id='m'>\
+         <nvpair id='c' name='readiness-command' value='login -pS3'/></meta_attributes>\
+         </primitive></resources></configuration></cib>",
+    )
+    .unwrap();
+    let mut failing = report(Outcome::Failed("refused".into()));
+    failing.checks[0].subject = "login -pS3".into();
+    let mut observed = Observed::default();
+    observed.reports.insert("n2".into(), failing);
+
+    let readiness = Readiness::new(&cib, &observed);
+
+    let remedy = readiness.defects[0].remedy().to_string();
+    assert!(remedy.starts_with("run the readiness-command of web on n2"), "{remedy}");
+    let evidence = readiness.evidence(&["n2"], &["web".into()]);
+    assert_eq!(evidence[0].subject, "the readiness-command of web");
+}
+
+#[test]
 fn only_a_missing_file_is_to_be_restored() {
     let remedy = |need, outcome| {
         let check = Check { need, ..report(outcome).checks.remove(0) };
-        Defect { node: "n2", check: &check, reason: String::new(), is_conclusive: false }.remedy()
+        let defect = Defect {
+            node: "n2",
+            check: &check,
+            reason: String::new(),
+            is_conclusive: false,
+            is_private: false,
+        };
+        defect.remedy().to_string()
     };
     let absent = || Outcome::Absent(String::new());
 

@@ -122,7 +122,9 @@ fn examine(session: &mut Session) -> Result<Examination, AccessError> {
     Ok(examination)
 }
 
-fn message(Problem { code, severity, text, help, .. }: &Problem) -> Message {
+fn message(problem: &Problem) -> Message {
+    let Problem { code, severity, text, .. } = problem;
+    let help = problem.help();
     let text = format!("{text} [{}: {code}]", severity.as_str());
     match severity {
         Severity::Notice => Message::info(text).help(help),

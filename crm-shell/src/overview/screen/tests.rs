@@ -6,6 +6,7 @@ use crm_client::overview::{Seen, overview};
 use crm_client::problems::{Code, Daemon, Problem};
 use crm_client::service::Observed;
 use crm_core::cib::parse;
+use crm_core::scalar::step::Step;
 
 use super::*;
 use crate::overview::watch::{self, Model};
@@ -157,8 +158,14 @@ fn what_does_not_fit_is_counted() {
         .services
         .extend((0..30).map(|number| Service { name: format!("app{number}"), ..web.clone() }));
 
-    let offline =
-        |number| Problem::new(Code::LinkDown, &format!("n{number}"), "a link is down", "repair it");
+    let offline = |number| {
+        Problem::new(
+            Code::LinkDown,
+            &format!("n{number}"),
+            "a link is down",
+            [Step::manual("repair it")],
+        )
+    };
     overview.troubles.extend((0..30).map(offline));
 
     let text = screen(&overview, SIZE, false);

@@ -62,7 +62,7 @@ fn overview() -> Overview {
         services: Vec::new(),
         quorate: Some(true),
         busy: Some(true),
-        troubles: vec![Problem::new(Code::NodeUnclean, "n3", "n3 is lost and not yet fenced", "")],
+        troubles: vec![Problem::new(Code::NodeUnclean, "n3", "n3 is lost and not yet fenced", [])],
         nodes: vec![
             node("n1", "online", None),
             node("n2", "online", None),

@@ -243,7 +243,7 @@ impl Causes<'_> {
 
         if let Some(risk) = service.risk.as_ref().filter(|risk| !risk.chosen) {
             let text = format!("{name} would not survive {}", risk.text);
-            let finding = Problem::new(Code::ProtectionLost, name, text, risk.help.as_str());
+            let finding = Problem::new(Code::ProtectionLost, name, text, risk.steps.clone());
             let subject = self.subject_of_consequence(&finding);
             self.add(subject, finding).exposed.insert(name.clone());
         }

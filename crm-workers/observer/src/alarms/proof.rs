@@ -73,7 +73,9 @@ fn of_finding(finding: &Problem, view: &View) -> Vec<Proof> {
     if finding.scope == Scope::Node {
         return vec![Proof::Member(name.into())];
     }
-    if let Some(node) = finding.node.clone() {
+    if matches!(finding.code, Code::NodeNotReady | Code::ProbeFailed)
+        && let Some(node) = finding.nodes.first().cloned()
+    {
         return vec![Proof::Checked { resource: resource(), node }];
     }
     if finding.code.needs_survey() {

@@ -5,6 +5,7 @@ mod limits;
 
 use crm_client::problems::{Cause, Code, Condition, Problem};
 use crm_client::service::{Evidence, Risk, Service, Serving};
+use crm_core::scalar::step::Step;
 
 use super::failures::Failure;
 use super::view::Node;
@@ -52,8 +53,14 @@ impl View {
         self.services.iter_mut().find(|service| service.name == name).unwrap()
     }
 
-    fn with(mut self, code: Code, subject: &str, text: &str, help: &str) -> View {
-        self.problems.push(Problem::new(code, subject, text, help));
+    fn with(
+        mut self,
+        code: Code,
+        subject: &str,
+        text: &str,
+        steps: impl IntoIterator<Item = Step>,
+    ) -> View {
+        self.problems.push(Problem::new(code, subject, text, steps));
         self
     }
 
@@ -67,7 +74,12 @@ impl View {
     fn down(mut self, name: &str, code: Code) -> View {
         let service = self.service_mut(name);
         (service.serving, service.protected, service.risk) = (Serving::Down, None, None);
-        self.with(code, name, &format!("{name} does not run"), "'crm why' has the details")
+        self.with(
+            code,
+            name,
+            &format!("{name} does not run"),
+            [Step::inspect("crm why", "has the details")],
+        )
     }
 
     fn busy(self) -> View {
@@ -77,7 +89,11 @@ impl View {
     fn at_risk(mut self, name: &str, chosen: bool) -> View {
         let service = self.service_mut(name);
         service.protected = Some(false);
-        service.risk = Some(Risk { text: "if n1 fails".into(), help: "repair n2".into(), chosen });
+        service.risk = Some(Risk {
+            text: "if n1 fails".into(),
+            steps: vec![Step::manual("repair n2")],
+            chosen,
+        });
         self
     }
 
@@ -95,7 +111,12 @@ impl View {
     }
 
     fn condition(mut self, node: &str, text: &str, progress: Option<u8>) -> View {
-        let problem = Problem::new(Code::ConditionWarning, "rdb", text, "run 'START REPLICA'");
+        let problem = Problem::new(
+            Code::ConditionWarning,
+            "rdb",
+            text,
+            [Step::remark("run 'START REPLICA'")],
+        );
         let condition =
             Condition { code: "x".into(), node: node.into(), text: text.into(), progress };
         self.problems.push(Problem { condition: Some(condition), ..problem });
@@ -104,8 +125,8 @@ impl View {
 
     fn not_ready(mut self, name: &str) -> View {
         let problem =
-            Problem::new(Code::NodeNotReady, name, format!("n2 is not ready for {name}"), "");
-        self.problems.push(Problem { node: Some("n2".into()), ..problem });
+            Problem::new(Code::NodeNotReady, name, format!("n2 is not ready for {name}"), []);
+        self.problems.push(problem.with_nodes(["n2"]));
         self.at_risk(name, false)
     }
 
@@ -138,8 +159,11 @@ fn crash(began: i64) -> Failure {
 
 /// n1 has been fenced, and n2 serves alone.
 fn fenced() -> View {
-    let help = "'crm incident n1' shows why; power n1 on, and run 'crm cluster start' there";
-    let view = healthy().without("n1", true).with(Code::NodeOffline, "n1", "n1 is offline", help);
+    let steps = [
+        Step::inspect("crm incident n1", "shows why"),
+        Step::repair("crm cluster start").on("n1").after("power n1 on"),
+    ];
+    let view = healthy().without("n1", true).with(Code::NodeOffline, "n1", "n1 is offline", steps);
     view.at_risk("web", false).at_risk("db", false).at_risk("vip", false)
 }
 

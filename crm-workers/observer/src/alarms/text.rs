@@ -6,8 +6,9 @@ use crm_client::describe::{node_list, offset_time};
 use crm_client::problems::{Code, Problem, Severity};
 use crm_client::service::Service;
 use crm_core::redact::one_line;
+use crm_core::scalar::step;
 
-use super::advice::{first_step, shortened, statement};
+use super::advice::{shortened, up_to_first_command};
 use super::alarm::REPETITION_S;
 use super::causes::{Cause, Role, Subject, misses_peer};
 use super::facts::Activity;
@@ -133,7 +134,7 @@ pub fn unobserved(account: &Account<'_>, reason: &str) -> Text {
     let lines = [
         ("Affected", account.states()),
         ("Since", account.since.map(offset_time)),
-        ("Why", Some(shortened(statement(reason), LONG_REASON))),
+        ("Why", Some(shortened(reason, LONG_REASON))),
         ("The cluster", Some("keeps this alarm open until it sees the repair".into())),
     ];
 
@@ -327,13 +328,13 @@ fn reasons(account: &Account<'_>, activity: Activity) -> Vec<String> {
 }
 
 fn reason(finding: &Problem, limit: usize) -> String {
-    shortened(statement(finding.public_text()), limit)
+    shortened(finding.public_text(), limit)
 }
 
 fn advice(finding: &Problem) -> String {
     match finding.code {
         Code::NoQuorum => REGAIN_QUORUM.into(),
-        _ => first_step(&finding.help),
+        _ => step::help(up_to_first_command(&finding.steps)),
     }
 }
 

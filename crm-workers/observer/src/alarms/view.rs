@@ -6,7 +6,7 @@ use crm_api::proto::StateReply;
 use crm_client::incident::Incident;
 use crm_client::problems::{Assessment, Code, Problem};
 use crm_client::service::{Observed, Service, is_monitored};
-use crm_core::acl::{READINESS_COMMAND, defined_values};
+
 use crm_core::checks::{self, Answer};
 use crm_core::model::status::{self, NodeState};
 use crm_core::scheduler::model::{NodeIx, View as _};
@@ -57,7 +57,7 @@ impl View {
         let resources = assessment.cluster.resources.iter();
         let devices = resources.filter(|resource| resource.is_fence_device);
 
-        let view = View {
+        View {
             now,
             local_node: state.local_node.clone(),
             is_idle: assessment.is_idle(state),
@@ -70,27 +70,7 @@ impl View {
             instances: instances(assessment),
             nodes: nodes(assessment, observed),
             failures: failures::recent(incidents, now),
-        };
-        view.without_commands(&defined_values(&assessment.cib, READINESS_COMMAND))
-    }
-
-    /// An administrator's own command can have a password in any form.
-    pub(super) fn without_commands(mut self, commands: &BTreeSet<&str>) -> View {
-        let problems = self.problems.iter_mut().flat_map(|own| [&mut own.text, &mut own.help]);
-
-        let mut texts: Vec<&mut String> = problems.collect();
-        for service in &mut self.services {
-            texts.extend(service.risk.iter_mut().flat_map(|risk| [&mut risk.text, &mut risk.help]));
-            texts.extend(&mut service.evidence.doubt);
         }
-
-        for command in commands {
-            let quoted = format!("'{command}'");
-            for text in &mut texts {
-                **text = text.replace(&quoted, "the resource's readiness-command");
-            }
-        }
-        self
     }
 
     pub(super) fn service(&self, name: &str) -> Option<&Service> {

@@ -24,6 +24,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crm_api::observation::UNKNOWN_IMPORT;
 use crm_api::observation::{Need, Order, Outcome, Output};
 use crm_client::imported_files::Imported;
 use crm_client::notifications;
@@ -119,7 +120,7 @@ fn installed_at() -> Option<i64> {
 fn check_imports(results: &mut Results) {
     let imports = match Imported::all(&crm_client::paths::state()) {
         Ok(imports) => imports,
-        Err(reason) => return results.add_fault(Need::Import, "crm import FILE --apply", reason),
+        Err(reason) => return results.add_fault(Need::Import, UNKNOWN_IMPORT, reason),
     };
     for imported in imports.values() {
         if let Some(reason) = imported.change() {

@@ -388,7 +388,7 @@ mod tests {
 
     fn web(serving: Serving, chosen: Option<bool>) -> Service {
         let risk =
-            chosen.map(|chosen| Risk { text: "if n1 fails".into(), help: String::new(), chosen });
+            chosen.map(|chosen| Risk { text: "if n1 fails".into(), steps: Vec::new(), chosen });
         let protected = (serving == Serving::Up).then_some(risk.is_none());
         Service {
             name: "web".into(),
@@ -466,7 +466,7 @@ mod tests {
     #[test]
     fn a_service_that_no_node_may_run_is_recorded_after_a_few_seconds() {
         let service = Service { parts: vec!["web".into()], ..web(Serving::Down, None) };
-        let problems = [Problem::new(Code::ResourceStopped, "web", "web runs nowhere", "")];
+        let problems = [Problem::new(Code::ResourceStopped, "web", "web runs nowhere", [])];
 
         let mut states = States::default();
         let counts = [2, 7].map(|now| update(&mut states, &service, &problems, now).len());

@@ -8,6 +8,7 @@
 
 use crm_client::access::Access;
 use crm_client::problems::{self, Assessment, Code, Problem};
+use crm_core::scalar::step::Step;
 use serde::{Deserialize, Serialize};
 
 /// The interval between surveys.
@@ -34,23 +35,32 @@ struct Finding {
     /// Empty for a problem of the whole cluster.
     subject: String,
     text: String,
+    /// The steps in one line, which is all that release 0.5 stores and reads.
     help: String,
+    #[serde(default)]
+    steps: Vec<Step>,
+    #[serde(default)]
+    nodes: Vec<String>,
 }
 
 impl Finding {
     fn from_problem(problem: Problem) -> Finding {
         Finding {
             code: problem.code.as_str().into(),
+            help: problem.help(),
             subject: problem.subject.unwrap_or_default(),
             text: problem.text,
-            help: problem.help,
+            steps: problem.steps,
+            nodes: problem.nodes,
         }
     }
 
     /// None if this release does not know the code.
     fn to_problem(&self) -> Option<Problem> {
         let code = Code::ALL.iter().find(|code| code.as_str() == self.code)?;
-        Some(Problem::new(*code, &self.subject, &self.text, &self.help))
+        let steps =
+            if self.steps.is_empty() { vec![Step::remark(&self.help)] } else { self.steps.clone() };
+        Some(Problem::new(*code, &self.subject, &self.text, steps).with_nodes(&self.nodes))
     }
 }
 

@@ -26,9 +26,9 @@ impl Line {
     fn new(finding: Problem, label: &str) -> Line {
         Line {
             code: Some(finding.code),
-            subject: finding.subject,
             text: format!("{} [{label}]", finding.text),
-            help: Some(finding.help).filter(|help| !help.is_empty()),
+            help: Some(finding.help()).filter(|help| !help.is_empty()),
+            subject: finding.subject,
         }
     }
 

@@ -1,7 +1,7 @@
 //! `cluster health --nagios`: the same check in the format of a monitoring plug-in.
 
 use crm_client::access::AccessError;
-use crm_client::problems::{self, Assessment, Code, Problem, Severity};
+use crm_client::problems::{self, Assessment, Code, Severity};
 use crm_client::service::{Service, Serving};
 
 use crate::session::{Call, Session};
@@ -50,8 +50,9 @@ fn verdict(Assessment { problems, services, .. }: &Assessment) -> (u8, String) {
         text += &format!("; {}", plain(&problem.text));
     }
     text += &format!(" | {data}");
-    for Problem { severity, text: what, help, .. } in ordered {
-        text += &format!("\n{}: {}: {}", severity.as_str(), plain(what), plain(help));
+    for problem in ordered {
+        let severity = problem.severity.as_str();
+        text += &format!("\n{severity}: {}: {}", plain(&problem.text), plain(&problem.help()));
     }
     (status, text)
 }

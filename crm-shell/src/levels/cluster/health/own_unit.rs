@@ -27,13 +27,13 @@ pub(super) fn examine(access: &mut dyn Access, examination: &mut Examination) {
     {
         let node = &state.local_node;
         let text = format!("on {node}, {obstacle}");
-        let problem = Problem::new(Code::UnitOverridden, node, text, drop_ins::HELP);
+        let problem = Problem::new(Code::UnitOverridden, node, text, [drop_ins::remedy().on(node)]);
         examination.assessment.problems.push(problem);
     }
     if let Some(names) = settings.inherited(Effect::ChangesSupervision) {
         examination.notes.push(format!(
             "{UNIT} inherits {names}, which changes how systemd supervises the daemon; {}",
-            drop_ins::HELP
+            drop_ins::remedy()
         ));
     }
 

@@ -4,14 +4,18 @@ use super::*;
 
 const NONE: [&str; 0] = [];
 
+fn confirmation() -> Step {
+    Step::destructive("crm node clearstate n1", "power n1 off")
+}
+
 fn being_fenced() -> View {
-    let limited = "the configuration cannot be changed. If it is off: 'crm node clearstate n1'";
+    let limited = "the configuration cannot be changed";
     healthy()
         .without("n1", true)
-        .with(Code::NodeUnclean, "n1", "n1 is being fenced", "run 'crm node clearstate n1'")
+        .with(Code::NodeUnclean, "n1", "n1 is being fenced", [confirmation()])
         .down("web", Code::ResourceUnclean)
         .linked()
-        .with(Code::ConfigurationReadOnly, "", limited, "run 'crm node clearstate n1'")
+        .with(Code::ConfigurationReadOnly, "", limited, [confirmation()])
         .busy()
         .after(&[Failure { impact: None, ..power_loss(0) }])
 }
@@ -82,14 +86,15 @@ fn a_node_that_stays_off_needs_a_person() {
 
     let [_, (15, update)] = &messages[..] else { panic!("{messages:?}") };
     assert_eq!(update.subject, "WARNING: web is up again, but n1 is offline");
-    assert!(update.body.ends_with("To do: power n1 on, and run 'crm cluster start' there\n"));
+    assert!(update.body.ends_with("To do: power n1 on, then run 'crm cluster start' on n1\n"));
 }
 
 #[test]
 fn a_failed_fencing_updates_the_alarm_of_its_node() {
     let mut failed = being_fenced();
-    let help = "power the node off and confirm that: 'crm node clearstate n1'";
-    failed.problems[0] = Problem::new(Code::FencingFailed, "n1", "n1 cannot be fenced", help);
+
+    failed.problems[0] =
+        Problem::new(Code::FencingFailed, "n1", "n1 cannot be fenced", [confirmation()]);
     failed.problems[1].cause =
         Some(Cause { code: Code::FencingFailed, subject: Some("n1".into()) });
 
@@ -124,7 +129,7 @@ fn a_broken_replica_is_one_alarm_that_only_a_monitor_ends() {
 
 #[test]
 fn a_wrong_fence_device_is_not_repaired_by_the_loss_of_the_node_that_has_noticed_it() {
-    let wrong = healthy().with(Code::NodeNotFenceable, "n2", "n2 cannot be fenced", "");
+    let wrong = healthy().with(Code::NodeNotFenceable, "n2", "n2 cannot be fenced", []);
 
     let messages = run(&[(100, wrong), (100, healthy().without("n1", true)), (100, healthy())]);
 
@@ -170,8 +175,8 @@ fn a_node_that_boots_alone_resolves_nothing_before_the_services_run() {
         [Failure { nodes: vec!["n1".into(), "n2".into()], impact: None, ..power_loss(0) }];
     let alone = healthy()
         .without("n1", true)
-        .with(Code::NoQuorum, "", "no quorum: 1 of 2 votes", "")
-        .with(Code::NodeUnclean, "n1", "n1 is lost", "")
+        .with(Code::NoQuorum, "", "no quorum: 1 of 2 votes", [])
+        .with(Code::NodeUnclean, "n1", "n1 is lost", [])
         .down("web", Code::ResourceStopped)
         .down("db", Code::ResourceStopped);
     let alone = View { is_quorate: false, ..alone }.after(&blackout);
@@ -189,9 +194,9 @@ fn a_node_that_boots_alone_resolves_nothing_before_the_services_run() {
 
 #[test]
 fn a_disk_that_fills_up_is_one_alarm() {
-    let low = healthy().with(Code::DiskLow, "n1", "the disk is almost full", "");
-    let full = healthy().with(Code::DiskFailed, "n1", "the disk is full", "").at_risk("web", false);
-    let off = healthy().without("n1", false).standby("n1").with(Code::NodeOffline, "n1", "", "");
+    let low = healthy().with(Code::DiskLow, "n1", "the disk is almost full", []);
+    let full = healthy().with(Code::DiskFailed, "n1", "the disk is full", []).at_risk("web", false);
+    let off = healthy().without("n1", false).standby("n1").with(Code::NodeOffline, "n1", "", []);
 
     assert_eq!(
         play(&[(100, low), (100, full), (100, off), (100, healthy())]),
@@ -218,7 +223,7 @@ fn a_recovery_is_explained_by_its_failure() {
 fn a_later_failed_operation_is_the_reason_only_while_it_blocks_the_recovery() {
     let crashes = [Failure { impact: None, ..crash(0) }];
     let failed =
-        || healthy().with(Code::OperationFailed, "web", "demote failed", "").after(&crashes);
+        || healthy().with(Code::OperationFailed, "web", "demote failed", []).after(&crashes);
     let recovering = failed().down("web", Code::ResourceStarting).busy();
 
     let phases = [(30, recovering), (40, failed().at_risk("web", false).busy()), (60, failed())];
@@ -289,8 +294,8 @@ fn an_open_warning_hides_no_repaired_outage() {
 #[test]
 fn a_failed_fence_device_is_one_alarm_for_all_services() {
     let failed = healthy()
-        .with(Code::OperationFailed, "bmc", "start of bmc failed", "")
-        .with(Code::FenceDeviceStopped, "bmc", "bmc does not run", "")
+        .with(Code::OperationFailed, "bmc", "start of bmc failed", [])
+        .with(Code::FenceDeviceStopped, "bmc", "bmc does not run", [])
         .linked()
         .at_risk("web", false)
         .at_risk("db", false);
@@ -306,7 +311,7 @@ fn every_lasting_warning_is_sent() {
     for &code in warnings {
         let view = match code {
             Code::ProtectionLost => healthy().at_risk("web", false),
-            _ => healthy().with(code, "web", "wrong", ""),
+            _ => healthy().with(code, "web", "wrong", []),
         };
         assert_eq!(run(&[(9000, view)]).len(), 1, "{code}");
     }
@@ -317,9 +322,9 @@ fn planned_work_is_silent() {
     let moving = healthy().down("db", Code::ResourceStarting).down("vip", Code::ResourceStarting);
     let rebooting = healthy().standby("n1").without("n1", false).at_risk("db", true);
     let rebooting =
-        rebooting.with(Code::NodeOffline, "n1", "", "").with(Code::CommandUnfinished, "", "", "");
+        rebooting.with(Code::NodeOffline, "n1", "", []).with(Code::CommandUnfinished, "", "", []);
     let catching_up = healthy().condition("n1", "behind", Some(40)).at_risk("db", false);
-    let frozen = healthy().with(Code::DiskFailed, "n1", "", "").at_risk("web", false);
+    let frozen = healthy().with(Code::DiskFailed, "n1", "", []).at_risk("web", false);
 
     let phases = [
         (50, moving.busy()),
@@ -335,7 +340,7 @@ fn planned_work_is_silent() {
 #[test]
 fn a_service_that_never_came_up_is_not_resolved() {
     let failed_start = Failure { impact: None, title: "start failed".into(), ..crash(0) };
-    let failed = healthy().with(Code::OperationFailed, "web", "start failed on n1", "");
+    let failed = healthy().with(Code::OperationFailed, "web", "start failed on n1", []);
     let stuck = failed.down("web", Code::ResourceStopped).linked().after(&[failed_start]);
     let mut deleted = healthy();
     deleted.services.remove(0);
@@ -353,7 +358,7 @@ fn a_service_that_never_came_up_is_not_resolved() {
 fn an_alarm_is_resolved_although_another_service_of_its_failure_is_gone() {
     let mut failure = crash(0);
     failure.services.extend(["worker".to_string()]);
-    let failed = healthy().with(Code::OperationFailed, "web", "start failed on n1", "");
+    let failed = healthy().with(Code::OperationFailed, "web", "start failed on n1", []);
     let down = failed.down("web", Code::ResourceStopped).linked().after(&[failure]);
 
     let messages = play(&[(900, down), (100, healthy())]);
@@ -362,7 +367,7 @@ fn an_alarm_is_resolved_although_another_service_of_its_failure_is_gone() {
 
 #[test]
 fn an_end_waits_for_the_outage_of_another_cause() {
-    let low = healthy().with(Code::DiskLow, "n1", "low", "");
+    let low = healthy().with(Code::DiskLow, "n1", "low", []);
     let messages = run(&[(100, low), (900, healthy().down("web", Code::ResourceStopped))]);
 
     let [_, (160, _), (700, end)] = &messages[..] else { panic!("{messages:?}") };
@@ -371,23 +376,13 @@ fn an_end_waits_for_the_outage_of_another_cause() {
 
 #[test]
 fn an_exit_reason_stays_in_the_cluster() {
-    let mut view = healthy().with(Code::OperationFailed, "web", "failed (INSERT 'row')", "");
+    let mut view = healthy().with(Code::OperationFailed, "web", "failed (INSERT 'row')", []);
     view.problems[0].without_exit_reason = Some("start failed".into());
 
     let messages = run(&[(100, view.at_risk("web", false)), (100, healthy())]);
 
     assert_eq!(messages[0].1.subject, "WARNING: start failed");
     assert!(!format!("{messages:?}").contains("INSERT"));
-}
-
-#[test]
-fn a_readiness_command_stays_in_the_cluster() {
-    let view =
-        healthy().with(Code::NodeNotReady, "web", "n2 is not ready", "run 'login -pS3' on n2");
-
-    let messages = run(&[(100, view.without_commands(&["login -pS3"].into()))]);
-
-    assert!(messages[0].1.body.ends_with("run the resource's readiness-command on n2\n"));
 }
 
 #[test]
@@ -418,7 +413,7 @@ fn an_outage_during_a_backlog_is_not_called_hopeless() {
 
 #[test]
 fn a_service_on_a_stalled_disk_may_be_down() {
-    let mut stalled = healthy().with(Code::DiskFailed, "n1", "the disk of n1 hangs", "");
+    let mut stalled = healthy().with(Code::DiskFailed, "n1", "the disk of n1 hangs", []);
     let web = stalled.service_mut("web");
     web.serving = Serving::Unknown;
     web.evidence.runs.push(crm_client::service::NodeRun {

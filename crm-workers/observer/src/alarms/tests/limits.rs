@@ -5,8 +5,11 @@ use crm_client::describe::offset_time;
 use super::*;
 
 fn repaired(crashes: &[Failure]) -> View {
-    let help = "see 'crm incident web'; fix the cause, then 'crm resource cleanup web'";
-    healthy().with(Code::OperationFailed, "web", "monitor failed", help).after(crashes)
+    let steps = [
+        Step::inspect("crm incident web", "shows why"),
+        Step::repair("crm resource cleanup web").after("fix the cause"),
+    ];
+    healthy().with(Code::OperationFailed, "web", "monitor failed", steps).after(crashes)
 }
 
 #[test]
@@ -57,7 +60,7 @@ fn a_repetition_dates_from_the_first_failure_and_its_end_from_the_last() {
 
 #[test]
 fn a_warning_that_flaps_is_limited_and_a_new_outage_is_not() {
-    let low = healthy().with(Code::DiskLow, "n2", "low", "");
+    let low = healthy().with(Code::DiskLow, "n2", "low", []);
     let mut phases = vec![[(50, low), (50, healthy())]; 50].concat();
     phases.push((10, fenced().after(&[power_loss(5000)])));
 

@@ -1,0 +1,100 @@
+//! The steps that several checks advise, and the JSON form of a list of steps.
+
+use crm_core::scalar::step::{self, Step};
+use schemars::JsonSchema;
+use serde::{Serialize, Serializer};
+
+/// A list of steps in JSON, each with its rendered text.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Rendered {
+    /// What to do: the steps in one line.
+    help: String,
+    /// What to do, beginning with the next step.
+    steps: Vec<RenderedStep>,
+}
+
+/// A command, or work that has none.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ProblemStep")]
+struct RenderedStep {
+    #[serde(flatten)]
+    step: Step,
+    /// The step in words, with its precondition and its warning.
+    text: String,
+}
+
+/// Serializes a flattened field as [`Rendered`].
+pub(crate) fn serialize<S: Serializer>(steps: &[Step], serializer: S) -> Result<S::Ok, S::Error> {
+    let render = |step: &Step| RenderedStep { step: step.clone(), text: step.to_string() };
+    let rendered = Rendered { help: step::help(steps), steps: steps.iter().map(render).collect() };
+    rendered.serialize(serializer)
+}
+
+pub(super) fn why(name: &str) -> Step {
+    Step::inspect(format!("crm why {name}"), "has the details")
+}
+
+pub(crate) fn incident(name: &str) -> Step {
+    Step::inspect(format!("crm incident {name}"), "shows why")
+}
+
+pub(super) fn watch() -> Step {
+    Step::inspect("crm status --watch", "shows the progress")
+}
+
+pub(super) fn log() -> Step {
+    Step::inspect("crm corosync log", "shows the daemon's log")
+}
+
+pub(super) fn check_again() -> Step {
+    Step::inspect("crm cluster health", "checks again")
+}
+
+/// A node behind a broken link looks as if it were off.
+pub(super) fn check_network() -> Step {
+    Step::manual("check the network and the firewalls (by default UDP ports 5405 to 5412)")
+}
+
+pub(super) fn start_daemon() -> Step {
+    Step::repair("crm cluster start")
+}
+
+pub(super) fn restart_daemon() -> Step {
+    Step::repair("crm cluster restart")
+}
+
+pub(super) fn confirm_off(node: &str) -> Step {
+    Step::destructive(format!("crm node clearstate {node}"), format!("power {node} off"))
+}
+
+pub(super) fn enable_fencing() -> Step {
+    Step::repair("crm configure property stonith-enabled=true").after("define a fence device")
+}
+
+pub(super) fn test_fencing() -> Step {
+    Step::repair("crm cluster fence-test")
+}
+
+pub(super) fn end_maintenance() -> Step {
+    Step::repair("crm maintenance off")
+}
+
+pub(super) fn cleanup(resource: &str) -> Step {
+    Step::repair(format!("crm resource cleanup {resource}"))
+}
+
+pub(super) fn refresh(resource: &str) -> Step {
+    Step::repair(format!("crm resource refresh {resource}"))
+}
+
+pub(super) fn edit(id: &str, purpose: impl Into<String>) -> Step {
+    Step::repair(format!("crm configure edit {id}")).which(purpose)
+}
+
+/// The advice of an agent, which may be empty.
+pub(super) fn of_agent(advice: &str) -> Step {
+    Step::remark(match advice {
+        "" => "it ends when the agent no longer reports it",
+        advice => advice,
+    })
+}

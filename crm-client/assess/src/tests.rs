@@ -232,13 +232,13 @@ fn a_leftover_ban_and_a_fail_count_come_with_their_commands() {
     finds(
         &report,
         &[
-            "n1 fails: web stays down | app cannot run on n2: *fail count there is INFINITY* | crm resource cleanup app n2",
+            "n1 fails: web stays down | app cannot run on n2: *fail count there is INFINITY* | run 'crm resource cleanup app n2'",
         ],
     );
     layout.constraints += &ban("cli-ban-web-on-n2", "web", "n2");
     finds(
         &layout.report(),
-        &["n1 fails: web stays down | *cli-ban-web-on-n2* | crm resource clear web"],
+        &["n1 fails: web stays down | *cli-ban-web-on-n2* | run 'crm resource clear web'"],
     );
 }
 
@@ -468,7 +468,7 @@ fn a_device_that_has_failed_on_all_survivors_or_is_stopped_does_not_fence() {
     );
     let stopped = pairs("meta_attributes", "power", &[("target-role", "Stopped")]);
     layout.devices = layout.devices.replace("</primitive>", &(stopped + "</primitive>"));
-    finds(&layout.report(), &["n1 fails*power is stopped* | crm resource start power"]);
+    finds(&layout.report(), &["n1 fails*power is stopped* | run 'crm resource start power'"]);
 }
 
 #[test]

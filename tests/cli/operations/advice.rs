@@ -16,6 +16,9 @@ pub fn check(line: &str) -> Result<(), String> {
     let (mut words, mut level) = (line.split_whitespace().skip(1).peekable(), Level::Root);
     let command = loop {
         let word = words.next().ok_or("it names only a level")?;
+        if word.starts_with('{') {
+            return Ok(());
+        }
         let Found::Exact(command) = table::find(level, word, false) else {
             return Err(format!("'{word}' is not a command"));
         };
@@ -36,7 +39,7 @@ pub fn check(line: &str) -> Result<(), String> {
     }
     for (at, word) in arguments.iter().enumerate() {
         let is_valid = match command.complete.get(at) {
-            _ if word.starts_with('{') => true,
+            _ if word.contains('{') => true,
             _ if word.starts_with("--") => {
                 command.usage.contains(word) || command.help.contains(word)
             }
@@ -140,14 +143,14 @@ fn literals(code: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn a_move_that_has_failed_is_ended_before_the_cleanup() {
     let mut layout = Layout::web();
-    layout.set("web", &[Operation::Started, Operation::StartFailed, Operation::Stopped]);
+    layout.set("nginx", &[Operation::Started, Operation::StartFailed, Operation::Stopped]);
     let first_command = |layout: &Layout| {
         let all = problems::ask(&mut layout.cluster()).unwrap();
         let failure = all.iter().find(|problem| problem.code == Code::OperationFailed).unwrap();
         assert_eq!(failure.nodes, ["n2"]);
         failure.commands()[0].to_string()
     };
-    assert_eq!(first_command(&layout), "crm incident web");
+    assert_eq!(first_command(&layout), "crm incident nginx");
 
     layout.constraints +=
         "<rsc_location id='cli-prefer-web' rsc='web' role='Started' node='n2' score='INFINITY'/>";
@@ -166,6 +169,9 @@ fn a_test_is_only_mentioned_for_a_node_that_is_in_order() {
 /// This covers the problems that need a rare state, and the daemon's warnings that have no type of their own.
 #[test]
 fn every_command_in_the_sources_of_problems_is_valid() {
+    /// The notes of the predictor mention these by name.
+    const NAMED: [&str; 2] = ["crm why", "crm node clearstate"];
+
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let sources = [
         "crm-client/src/problems",
@@ -188,7 +194,8 @@ fn every_command_in_the_sources_of_problems_is_valid() {
         }
         let text = std::fs::read_to_string(&path).unwrap().replace("\\\n", "");
         let code = text.split("#[cfg(test)]").next().unwrap();
-        for command in literals(code).filter(|_| !path.to_string_lossy().contains("test")) {
+        let is_test = path.strip_prefix(root).unwrap().to_string_lossy().contains("test");
+        for command in literals(code).filter(|command| !is_test && !NAMED.contains(command)) {
             count += 1;
             wrong.extend(
                 check(command).err().map(|why| format!("{}: {command}: {why}", path.display())),

@@ -109,7 +109,7 @@ fn a_longer_timeout_of_the_unit_is_a_notice_for_the_node_with_the_longest() {
     let stop = |ms| Unit { stop_timeout_ms: ms, ..quick() };
     let units = [stop(Some(90_000)), stop(None), stop(Some(900_000))];
     let slow = cluster("", units.clone(), |_| ());
-    let help = "unit-timeout: run 'crm configure default-timeouts db' on n3, or lower the timeout of the unit";
+    let help = "unit-timeout: run 'crm configure default-timeouts db' on n3; or lower the timeout of the unit";
     assert_eq!(advice(&slow), [help]);
     let said = slow.run("cluster health --fail-on warning");
     let text = "mariadb.service may take 900 s to stop on n3, but db allows 20 s";

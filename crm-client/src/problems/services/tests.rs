@@ -502,7 +502,7 @@ fn a_missing_promotion_is_not_blamed_on_the_size_of_the_clone() {
     let plan = &it.schedule.plan;
     let why = |id| crm_core::explain::resource(plan, plan.resource(id).unwrap()).to_string();
     assert!(
-        why("ip").contains("let disks be promoted") && !why("ip").contains("clone-node-max"),
+        why("ip").contains("why disks is not promoted") && !why("ip").contains("clone-node-max"),
         "{}",
         why("ip")
     );

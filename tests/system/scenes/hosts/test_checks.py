@@ -101,7 +101,7 @@ class Units(LabTest):
         self.manage("slow")
         self.assertIn("stop timeout=310s", first.run("crm configure show app"))
         self.assertIn("[short-stop]", second.run("crm lint"))
-        wanted = "run 'crm configure default-timeouts app' on node2, or lower the timeout of the unit"
+        wanted = "run 'crm configure default-timeouts app' on node2; or lower the timeout of the unit"
         self.assertEqual(advice(first, "unit-timeout"), [wanted])
         first.wait_for("crm cluster health --fail-on warning")
         # A timeout below the advice is a warning, which refuses nothing.

@@ -84,7 +84,7 @@ class FromKeepalived(MigrationDay):
 
             master.run("rm /etc/systemd/system/keepalived.service.d/crm-replaced.conf; systemctl daemon-reload")
             (command,) = advice(master, "unit-enabled")
-            self.assertIn("on node1, repeat 'crm import", command)
+            self.assertIn("'crm import FILE --apply' on node1", command)
             master.run(f"crm import {CONF} --apply")
             self.wait_until_healthy()
 

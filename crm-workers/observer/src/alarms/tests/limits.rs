@@ -19,7 +19,7 @@ fn a_repaired_failure_is_one_message() {
     let [(3, only)] = &messages[..] else { panic!("{messages:?}") };
     assert_eq!(only.subject, "RECOVERED: web failed on n1; web was down for 2s");
     assert!(!only.body.contains("Cause:"), "{}", only.body);
-    assert!(only.resolved && only.body.ends_with("then 'crm resource cleanup web'\n"));
+    assert!(only.resolved && only.body.ends_with("then run 'crm resource cleanup web'\n"));
 }
 
 #[test]

@@ -80,7 +80,7 @@ use serde::Serialize;
 use crate::access::{Access, AccessError, Sight};
 use crate::acl_filter::Filter;
 use crate::replicas::{self, Replicated};
-use crate::service::{Forecast, Service, dependencies};
+use crate::service::{Forecast, Service, dependencies, rendered};
 
 pub use causes::Cause;
 pub use code::{Code, Scope, Severity};
@@ -119,8 +119,8 @@ pub struct Problem {
     /// What is wrong and why, in one line. It has no advice.
     pub text: String,
     /// What to do, beginning with the next step.
-    #[serde(flatten, serialize_with = "steps::serialize")]
-    #[schemars(with = "steps::Rendered")]
+    #[serde(flatten, serialize_with = "rendered::serialize")]
+    #[schemars(with = "rendered::Rendered")]
     pub steps: Vec<Step>,
     /// The problem of which this is a consequence. That one has no cause itself.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,34 +1,6 @@
-//! The steps that several checks advise, and the JSON form of a list of steps.
+//! The steps that several checks advise.
 
-use crm_core::scalar::step::{self, Step};
-use schemars::JsonSchema;
-use serde::{Serialize, Serializer};
-
-/// A list of steps in JSON, each with its rendered text.
-#[derive(Serialize, JsonSchema)]
-pub(crate) struct Rendered {
-    /// What to do: the steps in one line.
-    help: String,
-    /// What to do, beginning with the next step.
-    steps: Vec<RenderedStep>,
-}
-
-/// A command, or work that has none.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "ProblemStep")]
-struct RenderedStep {
-    #[serde(flatten)]
-    step: Step,
-    /// The step in words, with its precondition and its warning.
-    text: String,
-}
-
-/// Serializes a flattened field as [`Rendered`].
-pub(crate) fn serialize<S: Serializer>(steps: &[Step], serializer: S) -> Result<S::Ok, S::Error> {
-    let render = |step: &Step| RenderedStep { step: step.clone(), text: step.to_string() };
-    let rendered = Rendered { help: step::help(steps), steps: steps.iter().map(render).collect() };
-    rendered.serialize(serializer)
-}
+use crm_core::scalar::step::Step;
 
 pub(super) fn why(name: &str) -> Step {
     Step::inspect(format!("crm why {name}"), "has the details")

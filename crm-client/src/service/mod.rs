@@ -18,6 +18,7 @@ pub(crate) mod dependencies;
 mod evidence;
 mod observed;
 pub mod readiness;
+pub(crate) mod rendered;
 pub(crate) mod runs;
 pub(crate) mod since;
 
@@ -64,8 +65,8 @@ pub struct Risk {
     /// The failure, and the reason.
     pub text: String,
     /// What to do.
-    #[serde(flatten, serialize_with = "crate::problems::steps::serialize")]
-    #[schemars(with = "crate::problems::steps::Rendered")]
+    #[serde(flatten, serialize_with = "rendered::serialize")]
+    #[schemars(with = "rendered::Rendered")]
     pub steps: Vec<Step>,
     /// It follows from the configuration or a hold, and not from a failure.
     pub chosen: bool,

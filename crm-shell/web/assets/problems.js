@@ -121,7 +121,8 @@ function nextStep({ code, scope, subject }) {
 }
 
 /** Whether a step only leads from the shell to what the console shows already. @param {ProblemStep} step */
-const isShownAlready = (step) => runs(step, "crm why", "crm status --watch") || (readsHistory(step) && maySeeIncidents());
+const isShownAlready = (step) =>
+  runs(step, "crm why", "crm status --watch") || (readsHistory(step) && maySeeIncidents());
 
 /** @param {Problem} problem */
 function advice(problem) {

@@ -32,6 +32,7 @@ mod node_queries;
 mod observer;
 mod output;
 mod planner;
+mod recording;
 mod refusal;
 mod supervision;
 mod violations;
@@ -71,6 +72,7 @@ pub use node_queries::NodeQueries;
 pub use observer::Observer;
 pub use output::AgentOutput;
 pub use planner::Planner;
+pub use recording::Recording;
 pub use supervision::Supervision;
 use supervision::SupervisionInput;
 
@@ -128,6 +130,8 @@ pub struct Parts {
     pub observer: Observer,
     /// Asks the services whether they serve, and watches the carriers of their addresses.
     pub checks: Checks,
+    /// The record of the services' states.
+    pub recording: Recording,
     /// The supervisor process and signals.
     pub supervision: Supervision,
     /// Results of background work.
@@ -225,6 +229,7 @@ impl Driver {
             self.perform(effect);
         }
         self.flush();
+        self.parts.recording.advance(&self.controller, self.started.elapsed());
 
         // The engine may hold a new view back until the watchdogs of absent nodes have expired. The controller cannot
         // know that, but the health that the supervisor gets depends on it.
@@ -290,6 +295,9 @@ impl Driver {
         if utc_offset_s != self.controller.utc_offset_s() {
             self.step(Input::UtcOffset(utc_offset_s))?;
         }
+
+        self.parts.recording.every_second();
+        self.parts.recording.advance(&self.controller, self.started.elapsed());
 
         self.late_plan = self.parts.planner.every_second();
         self.parts.checks.every_second(&self.controller);
@@ -459,6 +467,14 @@ impl Driver {
                 }
                 None
             }
+            Completion::Examined(examined) => {
+                let now = self.started.elapsed();
+                for input in self.parts.recording.on_examined(*examined, &self.controller, now) {
+                    self.step(input)?;
+                }
+                self.parts.recording.on_shared(&self.controller, now);
+                None
+            }
         };
         Ok(input)
     }
@@ -530,8 +546,12 @@ impl Driver {
 
             // Requests of clients and of other members.
             Effect::Reply(id, mut reply) => {
-                if let Reply::State(state) = &mut reply {
-                    parts.add_status(state);
+                match &mut reply {
+                    Reply::State(state) => parts.add_status(state),
+                    Reply::Observations(observations) => {
+                        parts.recording.add_times(observations, &controller.coordinator_name());
+                    }
+                    _ => {}
                 }
                 parts.clients.reply(id, reply, self.started.elapsed());
             }
@@ -542,6 +562,7 @@ impl Driver {
             // Events, alerts and the log.
             Effect::Event(event) => {
                 parts.observer.on_event(&event, self.started.elapsed());
+                parts.recording.on_event(&event);
                 parts.events.record(*event);
             }
             Effect::LogOutput { result, event } => parts.output.collect(*result, event),

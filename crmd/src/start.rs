@@ -487,6 +487,7 @@ async fn serve(
         fencer: Fencer::new(lrm.clone(), background.clone()),
         planner: Planner::new(background.clone()),
         checks: driver::Checks::default(),
+        recording: driver::Recording::new(background.clone()),
         disk,
         cib_copy: places
             .shared_with_corosync()

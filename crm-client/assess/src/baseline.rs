@@ -7,7 +7,7 @@ use crm_core::Score;
 use crm_core::cib::{Element, upgrade};
 use crm_core::model::status::StatusMut;
 use crm_core::model::status::simulated::{Missing, StatusEditor};
-use crm_core::scheduler::model::{Cluster, NodeKind, Resource, Role, RscIx, Task};
+use crm_core::scheduler::model::{Cluster, NodeKind, Resource, Role, RscIx};
 use crm_core::scheduler::{self, Input, Recorded};
 use crm_messaging::config::Severity;
 
@@ -51,18 +51,6 @@ pub struct Baseline {
     pub(crate) assumptions: Vec<String>,
     /// The mandatory colocations between services: the dependent, and the one that it needs.
     colocations: OnceLock<BTreeSet<(Name, Name)>>,
-}
-
-/// The interval of the most frequent monitor for the current role of a primitive.
-pub fn monitor_interval(resource: &Resource) -> Option<u32> {
-    let fits = |role| match role {
-        Some(Role::Promoted) => resource.role == Role::Promoted,
-        Some(Role::Stopped) => false,
-        _ => resource.role != Role::Promoted,
-    };
-    let monitors =
-        resource.ops.iter().filter(|op| op.name == Task::Monitor && op.enabled && fits(op.role));
-    monitors.map(|op| op.interval).filter(|interval| *interval > 0).min()
 }
 
 impl Baseline {

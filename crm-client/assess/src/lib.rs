@@ -36,9 +36,10 @@ mod text;
 mod timeline;
 mod words;
 
-pub use baseline::{Baseline, monitor_interval};
+pub use baseline::Baseline;
 pub use cause::{explain, undo_move};
 pub use crm_rules::fencing::{delay, topology};
+pub use crm_rules::parts::{monitor_interval, primitives};
 pub use crm_rules::plan::{Busy, Rule, Situation, avoided};
 pub use defects::{FailedTest, LossyInstance, Obstacle, StaleCopy, Unfit};
 pub use devices::is_manual;
@@ -50,7 +51,6 @@ pub use published::{Attribute, followers, healthy_attributes};
 pub use recovery::Transition;
 pub use report::{Cause, Finding, Impact, Report, Scenario, ServiceSummary, Verdict};
 pub use rules::Settings;
-pub use services::primitives;
 pub use survey::{Progress, STACK_BYTES, Scope, assess, regressions};
 pub use text::{consequence, headline, render};
 

@@ -12,8 +12,8 @@ use crm_drbd::Currency;
 use crm_drbd::score::{self, Scores};
 
 use crate::defects::{LossyInstance, Obstacle, StaleCopy, Unfit};
+use crate::primitives;
 use crate::rules::Settings;
-use crate::services::primitives;
 
 /// Adds a ban for each obstacle in the settings that applies to a document in a current schema, and returns those.
 pub fn ban_unready_nodes(cib: &mut Element, settings: &Settings) -> Vec<Obstacle> {

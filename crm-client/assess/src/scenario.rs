@@ -15,9 +15,10 @@ use crm_core::transition::AgentRef;
 use crm_lrm::operation::signals_failures;
 use crm_rules::leases::MARGIN as LEASE_MARGIN;
 
-use crate::baseline::{Baseline, monitor_interval};
+use crate::baseline::Baseline;
 use crate::cause::INJECTED;
 use crate::fault::Fault;
+use crate::monitor_interval;
 use crate::recovery::{Recovery, Until};
 use crate::rules::Partition;
 use crate::services::{Event, key};

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_core::agents::{Facts, Published};
 use crm_core::scheduler::model::{Cluster, Resource, Role, RscIx, View};
+use crm_rules::parts::primitives;
 
 use crate::report::{Cause, Impact, Verdict};
 use crate::words::list;
@@ -118,37 +118,6 @@ pub struct Services {
     /// The index in `running` for the [`key`] of each primitive.
     by_key: BTreeMap<Name, usize>,
     guests: Vec<Guest>,
-}
-
-/// The primitives that provide a service, grouped by what they are instances of.
-pub fn primitives(cluster: &Cluster, top: RscIx) -> Vec<Vec<RscIx>> {
-    if let Some(bundle) = cluster[top].bundle_data() {
-        return vec![
-            bundle
-                .replicas
-                .iter()
-                .map(|replica| replica.child.unwrap_or(replica.container))
-                .collect(),
-        ];
-    }
-
-    let mut parts: Vec<Vec<RscIx>> = Vec::new();
-    for leaf in cluster.leaves(top) {
-        let resource = &cluster[leaf];
-        // A router and its checks only place the addresses, which are the service.
-        let is_elector = matches!(
-            Facts::of(&resource.agent).publishes,
-            Some(Published::Priority | Published::CheckResult)
-        );
-        if resource.is_fence_device || resource.is_remote_connection || is_elector {
-            continue;
-        }
-        match parts.iter_mut().find(|part| cluster[part[0]].xml_id == resource.xml_id) {
-            Some(part) => part.push(leaf),
-            None => parts.push(vec![leaf]),
-        }
-    }
-    parts
 }
 
 /// The nodes on which an instance works.

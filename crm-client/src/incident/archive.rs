@@ -3,10 +3,12 @@
 //! Its index has a summary of each incident, and the state in which the analysis continues. The details of each incident
 //! are a record of their own.
 
+use std::collections::BTreeMap;
+
 use crm_api::proto::Event;
 use serde::{Deserialize, Serialize};
 
-use super::downtime::{Coverage, Downtime};
+use super::downtime::{Coverage, Downtime, Known};
 use super::log::Log;
 use super::renames::Lineage;
 use super::services::{Catalog, Running};
@@ -43,8 +45,14 @@ pub struct Checkpoint {
     /// The number of the last of this node's own events.
     pub seq: u64,
     pub time_ms: u64,
+    /// The services without an outage.
+    pub services: BTreeMap<String, Known>,
+    /// The coordinators had begun to record the states of the services.
+    pub is_recorded: bool,
+    /// Release 0.5 has stored the active instances instead.
+    #[serde(skip_serializing)]
     pub running: Vec<Running>,
-    /// The first events of the states of services that had not ended.
+    /// The first events of the degradations that had not ended.
     pub states: Vec<Event>,
 }
 

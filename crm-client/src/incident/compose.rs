@@ -353,6 +353,13 @@ impl<'a> Parts<'_, 'a> {
         let (mut evidence, mut unknown) =
             self.verdict.map(|it| (it.evidence.clone(), it.unknown.clone())).unwrap_or_default();
         let (fact, thread) = (&self.log.facts[root], self.threads.get(self.thread));
+
+        let order = thread.ordered_by.map(|order| self.threads.get(order));
+        if let Some(request) = order.filter(|order| order.kind == Kind::Request) {
+            let title = words::title(&cause_of(self.log, request.root));
+            evidence.push(format!("It happened after {title}."));
+        }
+
         match cause {
             Cause::Commit { node, reason, revision, .. } => {
                 let reason = if reason.is_empty() { String::new() } else { format!(" Reason: {reason}") };
@@ -363,8 +370,6 @@ impl<'a> Parts<'_, 'a> {
                 }
             }
             Cause::OperationFailed { node, resource, output, reason, .. } => {
-                let order = thread.ordered_by.map(|it| self.threads.get(it)).filter(|it| it.kind == Kind::Request);
-                evidence.extend(order.map(|it| format!("It was ordered because {}.", words::title(&cause_of(self.log, it.root)))));
                 if output.is_empty() && reason.is_empty() {
                     unknown.push(format!("Why {resource} failed: the history has no output of its agent. See the service's own log on {node}."));
                 }

@@ -9,6 +9,7 @@ use crm_core::scalar::condition::{
     ANSWER_AWAITED, NO_ANSWER, NO_CARRIER, NO_GREETING, VOLUME_STALLED,
 };
 
+use super::spans::Span;
 use crate::history::{Entry, Merged};
 
 /// How long an event may be recorded after it has happened, because it passes the executor, the ring and the main loop.
@@ -61,6 +62,11 @@ impl<'a> Fact<'a> {
     /// The earliest time at which an operation or a silence may have begun.
     pub fn began(&self) -> u64 {
         self.time.saturating_sub(self.duration + self.error + LATENCY_MS)
+    }
+
+    /// For an event of the coordinator's record: when it saw the state.
+    pub fn observed(&self) -> u64 {
+        self.time.saturating_sub(self.interval)
     }
 
     /// For a recurring operation: the earliest time at which its previous run may have checked.
@@ -189,6 +195,14 @@ impl<'a> Log<'a> {
             });
         }
         Log { merged, facts, skipped, since, now: now_ms.min(MAX_MS).max(time), positions, outputs }
+    }
+
+    /// Those of `events` whose time is within a period, including both ends.
+    pub fn during<'s>(&self, events: Option<&'s Vec<usize>>, (from, until): Span) -> &'s [usize] {
+        let events = events.map_or(&[][..], Vec::as_slice);
+        let first = events.partition_point(|at| self.facts[*at].time < from);
+        let end = events.partition_point(|at| self.facts[*at].time <= until);
+        events.get(first..end).unwrap_or_default()
     }
 
     /// The recorded causes of an event. Only earlier events count, so a damaged history cannot form a cycle.

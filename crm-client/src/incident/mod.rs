@@ -6,7 +6,7 @@
 //! | stage | module |
 //! | --- | --- |
 //! | index the events and the configuration | `log`, `services`, `renames` |
-//! | find the history of each service's state | `downtime`, `spans` |
+//! | find the history of each service's state | `downtime`, `degradations`, `spans` |
 //! | follow each event's causes back to a first cause | `threads`, `contact` |
 //! | decide what has happened to a lost node | `loss` |
 //! | find the incident of each outage | `outages`, `phases`, `standalone` |
@@ -18,6 +18,7 @@ mod archive;
 mod choice;
 mod compose;
 mod contact;
+mod degradations;
 mod downtime;
 mod log;
 mod loss;
@@ -36,8 +37,6 @@ mod threads;
 mod types;
 mod words;
 
-use std::collections::BTreeMap;
-
 use crm_core::cib::Element;
 
 pub use archive::Index;
@@ -48,7 +47,7 @@ pub use types::{
     Phases, Placement, ServiceAvailability, ServicePeriods, Step,
 };
 
-use self::downtime::{Coverage, Downtime, ServiceHistory};
+use self::downtime::{Coverage, Downtime, ServiceHistory, Timelines};
 use crate::error::{Reason, Result};
 use crate::history::{self, Merged};
 
@@ -65,26 +64,30 @@ pub struct Analysis {
 }
 
 impl Analysis {
-    /// `cib` tells which primitives form a service, and what runs although the history does not mention it. Without it,
-    /// each primitive is a service. An outage that has not ended lasts until `now_ms`.
+    /// `cib` tells which primitives form a service. Without it, the operations of a group do not explain its outages.
+    /// An outage that has not ended lasts until `now_ms`.
     pub fn new(merged: &Merged, cib: Option<&Element>, now_ms: u64) -> Analysis {
         Analysis::after(Index::default(), merged, cib, now_ms)
     }
 
     /// The same for the part of a history that follows an archive.
     fn after(index: Index, merged: &Merged, cib: Option<&Element>, now_ms: u64) -> Analysis {
-        let Index { checkpoint, coverage: earlier, mut incidents } = index;
+        let checkpoint = &index.checkpoint;
         let log = log::Log::new(merged, checkpoint.time_ms, now_ms);
         let catalog = services::Catalog::new(cib, &log);
         let nodes = downtime::Nodes::new(&log);
+        let mut threads = threads::Threads::trace(&log, &catalog, &nodes);
 
         // What has happened to the services.
-        let initial = if log.skipped.is_empty() { &checkpoint.running[..] } else { &[] };
-        let mut downtime = Downtime::new(&log, &catalog, &nodes, initial);
-        let mut history = ServiceHistory::default();
-        history.coverage =
-            downtime.coverage(&log, &catalog).after(earlier.renamed(&catalog.lineage));
+        let timelines = Timelines::read(&log, &catalog, &nodes, &index);
+        let downtime = Downtime::new(&log, &catalog, &nodes, &threads, &timelines);
+        let degradations = degradations::find(&log);
 
+        let mut history = ServiceHistory::default();
+        let earlier = index.coverage.clone().renamed(&catalog.lineage);
+        history.coverage = Coverage::new(&log, &catalog, &timelines).after(earlier);
+
+        let mut incidents = index.incidents.clone();
         for incident in &mut incidents {
             archive::rename(incident, &catalog.lineage);
             archive::resume(incident, &log, &catalog, &downtime);
@@ -92,14 +95,12 @@ impl Analysis {
                 history.add(outage.clone(), incident.class == Class::Planned);
             }
         }
-        downtime.add_states(&log, &catalog, &history);
 
         // Why it has happened.
-        let mut threads = threads::Threads::trace(&log, &catalog, &nodes);
         let verdicts = loss::judge_all(&log, &nodes, &threads);
-        let outages = outages::explain(&log, &catalog, &mut threads, &downtime);
+        let outages = outages::explain(&log, &catalog, &mut threads, downtime.gaps);
         let mut explanations = compose::incidents(&log, &catalog, &threads, &verdicts, &outages);
-        explanations.extend(standalone::incidents(&log, &catalog, &downtime.states, &outages));
+        explanations.extend(standalone::incidents(&log, &catalog, &degradations, &outages));
 
         // An outage is unplanned unless a request explains it.
         for (origin, all) in outages {
@@ -117,11 +118,13 @@ impl Analysis {
         incidents.sort_by_key(|incident| incident.began_ms);
 
         let own = merged.entries.iter().filter(|entry| entry.recorded_by.contains(&merged.node));
-        let open_states = downtime.states.iter().filter(|state| state.last.is_none());
+        let open_states = degradations.iter().filter(|state| state.last.is_none());
         let end = archive::Checkpoint {
             seq: own.map(|entry| entry.event.seq).max().unwrap_or(checkpoint.seq),
             time_ms: log.now,
-            running: downtime.running(&catalog),
+            services: timelines.last_states(&catalog),
+            is_recorded: timelines.is_recorded,
+            running: Vec::new(),
             states: open_states.map(|state| log.facts[state.first].event.clone()).collect(),
         };
         let pending = archive::Pending {
@@ -132,17 +135,12 @@ impl Analysis {
         Analysis { incidents, notes: notes(&log, cib.is_some()), history, end, pending }
     }
 
-    /// When the cluster noticed each unplanned outage that has not ended, by service.
-    pub fn down_since(&self) -> BTreeMap<&str, u64> {
-        self.history.down_since()
-    }
-
     /// The states of the configured services during a period, which by default is the whole history.
     pub fn periods(&self, from_ms: Option<u64>, to_ms: Option<u64>) -> Vec<ServicePeriods> {
         self.history.periods(from_ms, to_ms)
     }
 
-    /// The first events of the states of services whose end has not been recorded.
+    /// The first events of the degradations whose end has not been recorded.
     pub fn open_states(&self) -> &[crm_api::proto::Event] {
         &self.end.states
     }
@@ -238,8 +236,9 @@ fn notes(log: &log::Log<'_>, has_cib: bool) -> Vec<String> {
         )),
     }
     if !has_cib {
-        notes
-            .push("the configuration is unavailable, so each primitive counts as a service".into());
+        notes.push(
+            "the configuration is unavailable, so the causes of some outages may be missing".into(),
+        );
     }
     notes
 }

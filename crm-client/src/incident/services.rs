@@ -10,7 +10,8 @@ use crm_core::model::status::{self, NodeState, Standing};
 use crm_core::scalar::condition::{NO_GREETING, VOLUME_STALLED};
 use crm_core::scalar::{self, Implementation, semi_sync};
 use crm_lrm::operation::signals_failures;
-use serde::{Deserialize, Serialize};
+use crm_serving::record::Status;
+use serde::Deserialize;
 
 use super::log::{CONDITION_LAG_MS, Fact, Log};
 use super::renames::Lineage;
@@ -43,11 +44,10 @@ pub struct Part {
 }
 
 /// An instance that is active on an online node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Running {
     pub node: String,
     pub resource: String,
-    pub is_promoted: bool,
 }
 
 /// See the module.
@@ -57,12 +57,8 @@ pub struct Catalog {
     pub parts: Vec<Part>,
     /// Services have their present names.
     pub lineage: Lineage,
-    /// What the status has as active, and by when it had been started.
-    pub running: Vec<(Running, Option<u64>)>,
-    /// The nodes that the status has as members.
-    pub members: HashSet<String>,
-    /// The names in the configuration's list of nodes.
-    configured_nodes: HashSet<String>,
+    /// What the status has as active.
+    pub running: Vec<Running>,
     /// Otherwise all services are those that the history mentions.
     has_configuration: bool,
     /// The configuration has rules about the time.
@@ -73,8 +69,6 @@ pub struct Catalog {
     former_services: HashMap<usize, Vec<(u64, usize)>>,
     /// The parts that are configured for semi-synchronous replication.
     semi_synchronous: HashSet<usize>,
-    /// The parts that are IP addresses.
-    addresses: HashSet<usize>,
     /// The longest interval of each part's monitors.
     monitor_intervals: HashMap<usize, u64>,
     /// The remote and guest nodes.
@@ -151,10 +145,6 @@ impl Catalog {
             catalog.read_configuration(cib);
             catalog.read_status(cib);
 
-            let nodes = cib.at(&["configuration", "nodes"]).into_iter().flat_map(Element::children);
-            catalog.configured_nodes =
-                nodes.filter_map(|node| node.attr("uname")).map(String::from).collect();
-
             let mut objects = cib.child("configuration").into_iter().flat_map(Element::descendants);
             catalog.has_time_rules = objects.any(|element| element.name() == "date_expression");
         }
@@ -166,14 +156,21 @@ impl Catalog {
         for fact in log.facts.iter().rev().filter(is_rename) {
             catalog.add_rename(&fact.resource, &fact.action);
         }
-        for fact in log.facts.iter().filter(|fact| fact.is(Code::ServiceDown)) {
-            catalog.add_reported(fact);
-        }
         for fact in log.facts.iter().filter(|fact| fact.is(Code::Regrouped)) {
             catalog.add_former_service(fact);
         }
 
-        for fact in log.facts.iter().filter(|fact| fact.kind != "service") {
+        for fact in &log.facts {
+            if Status::of_event(fact).is_some() {
+                fact.active.iter().for_each(|name| catalog.add_recorded(name, fact.time));
+                continue;
+            }
+            if fact.kind == "service" {
+                let outage = fact.is(Code::ServiceDown).then_some(&fact.resource);
+                outage.into_iter().for_each(|name| catalog.add_recorded(name, fact.time));
+                continue;
+            }
+
             let is_result = fact.is(Code::Result);
             let named = (is_result || fact.is(Code::FencingOrdered)).then_some(&fact.resource);
             for name in named.into_iter().chain(&fact.active) {
@@ -225,20 +222,6 @@ impl Catalog {
         self.named(self.lineage.present_id(service, time))
     }
 
-    /// The service that the record of a state is about. It may have been renamed or regrouped since.
-    pub fn service_of_state(&self, record: &Fact<'_>) -> Option<usize> {
-        let mut parts = std::iter::once(&record.resource).chain(&record.active);
-        self.named_at(&record.resource, record.time)
-            .or_else(|| parts.find_map(|part| self.service_of(part, record.time)))
-    }
-
-    /// Whether a member has been renamed or removed since it had this name.
-    pub fn is_former_node(&self, name: &str) -> bool {
-        !self.configured_nodes.is_empty()
-            && !self.configured_nodes.contains(name)
-            && !self.is_remote(name)
-    }
-
     /// Whether only the history has a service.
     pub fn is_deleted(&self, service: usize) -> bool {
         self.has_configuration && !self.services[service].is_configured
@@ -254,11 +237,6 @@ impl Catalog {
         self.parts[part].signals_failures && !self.remote_nodes.contains(node)
     }
 
-    /// The guest node that runs in a container.
-    pub fn guest_in(&self, resource: &str) -> Option<&str> {
-        self.guests.get(resource).map(String::as_str)
-    }
-
     /// Whether the instances of a part count only while they are promoted.
     pub fn needs_promotion(&self, part: usize) -> bool {
         let service = &self.services[self.parts[part].service];
@@ -270,10 +248,6 @@ impl Catalog {
         self.needs_promotion(part) && self.semi_synchronous.contains(&part)
     }
 
-    pub fn is_address(&self, part: usize) -> bool {
-        self.addresses.contains(&part)
-    }
-
     /// The earliest time at which a reported condition may have begun. An agent measures a fault only from the run of
     /// its monitor that meets it.
     pub fn earliest_onset(&self, report: &Fact<'_>) -> u64 {
@@ -282,12 +256,6 @@ impl Catalog {
         let interval = part.and_then(|part| self.monitor_intervals.get(&part).copied());
 
         report.time.saturating_sub(report.duration + interval.unwrap_or(0) + CONDITION_LAG_MS)
-    }
-
-    /// How many instances of a part may run.
-    pub fn limit(&self, part: usize) -> Option<usize> {
-        let service = &self.services[self.parts[part].service];
-        service.limit.filter(|_| self.bundles.get(&service.name) != Some(&part))
     }
 
     fn add_service(&mut self, name: &str, shape: (bool, Option<usize>), is_configured: bool) {
@@ -332,24 +300,16 @@ impl Catalog {
         }
     }
 
-    /// A service that has been deleted since its outage was recorded. That record has its parts.
-    fn add_reported(&mut self, record: &Fact<'_>) {
-        if record.resource.is_empty() || self.service_of_state(record).is_some() {
+    /// A service in the coordinator's record, which may have been deleted since.
+    fn add_recorded(&mut self, name: &str, time: u64) {
+        let present = self.lineage.present_id(name, time).to_owned();
+        if self.named(&present).is_some() {
             return;
         }
 
-        let service = self.services.len();
-        let present = self.lineage.present_id(&record.resource, record.time).to_owned();
-        self.add_service(&present, (false, None), false);
-
-        // A group or a clone is listed with its members.
-        let members = record.active.iter().filter(|name| **name != record.resource);
-        let alone = (members.clone().count() == 0).then_some(&record.resource);
-        for name in members.chain(alone) {
-            self.add_part(
-                name,
-                Part { service, is_needed: true, is_disabled: true, signals_failures: false },
-            );
+        match self.part_of(&present) {
+            Some(_) => self.add_service(&present, (false, None), false),
+            None => _ = self.add_unknown(&present),
         }
     }
 
@@ -376,19 +336,6 @@ impl Catalog {
         };
         self.add_service(name, (false, None), false);
         self.add_part(name, part)
-    }
-
-    /// `agent` is the primitive itself, or its template.
-    fn note_agent(&mut self, part: usize, primitive: &Element, agent: &Element) {
-        let manages = Facts::of_element(agent).manages;
-        if manages == Manages::Address {
-            self.addresses.insert(part);
-        }
-
-        // The executor follows DRBD by itself, and not through its monitors.
-        if manages != Manages::Drbd {
-            self.monitor_intervals.insert(part, longest_monitor_interval(primitive, agent));
-        }
     }
 
     fn read_configuration(&mut self, cib: &Element) {
@@ -425,7 +372,10 @@ impl Catalog {
                         .add_part(id, Part { service, is_needed, is_disabled, signals_failures });
                     self.semi_synchronous
                         .extend(is_semi_synchronous(cib, inner, agent).then_some(part));
-                    self.note_agent(part, inner, agent);
+                    // The executor follows DRBD by itself, and not through its monitors.
+                    if Facts::of_element(agent).manages != Manages::Drbd {
+                        self.monitor_intervals.insert(part, longest_monitor_interval(inner, agent));
+                    }
                     self.guests.extend(meta(inner, "remote-node").map(|it| (id.into(), it.into())));
                 }
             }
@@ -460,25 +410,14 @@ impl Catalog {
     fn read_status(&mut self, cib: &Element) {
         for state in status::node_states(cib).filter(|it| it.standing() == Some(Standing::Member)) {
             let Some(node) = state.name() else { continue };
-            self.members.insert(node.into());
 
             for history in state.resources() {
-                let is_settled = history.last().is_some_and(|op| {
-                    !op.is_pending()
-                        && op.name() != "migrate_to"
-                        && matches!(op.exit_code(), Some(0 | 8))
-                });
-                let Some(activity) = history.activity().filter(|_| is_settled) else { continue };
-
-                // The status has whole seconds.
-                let started_by = history.last().and_then(|op| {
-                    let began_s = u64::try_from(op.changed_at()?).ok()?;
-                    began_s.checked_add(1)?.checked_mul(1000)?.checked_add(op.run_ms().unwrap_or(0))
-                });
-                let resource = history.id().into();
-                let running =
-                    Running { node: node.into(), resource, is_promoted: activity.is_promoted };
-                self.running.push((running, started_by));
+                let has_failed = history
+                    .last()
+                    .is_some_and(|op| op.is_pending() || !matches!(op.exit_code(), Some(0 | 8)));
+                if history.activity().is_some() && !has_failed {
+                    self.running.push(Running { node: node.into(), resource: history.id().into() });
+                }
             }
         }
     }

@@ -27,12 +27,6 @@ pub fn within(spans: &[Span], (from, to): Span) -> impl Iterator<Item = Span> {
     touched.map(move |span| (span.0.max(from), span.1.min(to))).filter(|(from, to)| from < to)
 }
 
-/// The times after the beginning of a [`union`] that it does not contain.
-pub fn gaps(spans: &[Span]) -> Vec<Span> {
-    let next = spans.iter().skip(1).map(|span| span.0).chain([OPEN]);
-    spans.iter().map(|span| span.1).zip(next).filter(|(from, to)| from < to).collect()
-}
-
 /// The parts of ordered periods that a [`union`] does not contain.
 pub fn without(spans: &[Span], removed: &[Span]) -> Vec<Span> {
     let mut rest = Vec::new();
@@ -47,23 +41,6 @@ pub fn without(spans: &[Span], removed: &[Span]) -> Vec<Span> {
 
     rest.retain(|(from, to)| from < to);
     rest
-}
-
-/// The times that more than `limit` of the periods contain, as a [`union`].
-pub fn crowded(spans: impl IntoIterator<Item = Span>, limit: usize) -> Vec<Span> {
-    let real = spans.into_iter().filter(|(from, to)| from < to);
-    let mut edges: Vec<(u64, bool)> =
-        real.flat_map(|(from, to)| [(from, true), (to, false)]).collect();
-    edges.sort_unstable();
-    let (mut count, mut last, mut found) = (0_usize, 0, Vec::new());
-    for (time, begins) in edges {
-        if count > limit {
-            found.push((last, time));
-        }
-        count = if begins { count + 1 } else { count.saturating_sub(1) };
-        last = time;
-    }
-    union(found)
 }
 
 /// The sum of their durations.

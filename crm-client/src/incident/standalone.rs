@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_api::event::{self, Code};
 use crm_api::proto::Event;
 
-use super::downtime::State;
+use super::degradations::Degradation;
 use super::log::Log;
 use super::outages::{Found, Origin};
 use super::services::Catalog;
@@ -16,7 +16,7 @@ use super::{compose, words};
 pub fn incidents(
     log: &Log<'_>,
     catalog: &Catalog,
-    states: &[State],
+    degradations: &[Degradation],
     outages: &BTreeMap<Origin, Vec<Found>>,
 ) -> BTreeMap<Origin, Incident> {
     let outages_of = |origin: &Origin| {
@@ -24,17 +24,17 @@ pub fn incidents(
     };
 
     let mut all = BTreeMap::new();
-    for state in states {
-        let origin = Origin::Event(state.first);
-        if state.code == Code::ServiceDegraded || outages.contains_key(&origin) {
-            all.insert(origin, of_state(log, catalog, state, outages_of(&origin)));
-        }
+    for Degradation { first, last } in degradations {
+        all.insert(Origin::Event(*first), of_state(log, catalog, *first, *last, Vec::new()));
     }
 
     for origin in outages.keys() {
-        if let Origin::Event(sign) = origin {
-            all.entry(*origin).or_insert_with(|| of_outages(log, *sign, outages_of(origin)));
-        }
+        let Origin::Event(sign) = *origin else { continue };
+        let incident = match log.facts[sign].kind.as_str() {
+            "service" | "record" => of_state(log, catalog, sign, None, outages_of(origin)),
+            _ => of_outages(log, sign, outages_of(origin)),
+        };
+        all.insert(*origin, incident);
     }
     all
 }
@@ -66,16 +66,23 @@ fn failure(id: String, cause: Cause, began_ms: u64, outages: Vec<Outage>) -> Inc
     }
 }
 
-fn of_state(log: &Log<'_>, catalog: &Catalog, state: &State, outages: Vec<Outage>) -> Incident {
-    let first = &log.facts[state.first];
+/// The incident of a degradation, or of services that were stuck without a known cause.
+fn of_state(
+    log: &Log<'_>,
+    catalog: &Catalog,
+    first: usize,
+    last: Option<usize>,
+    outages: Vec<Outage>,
+) -> Incident {
+    let record = &log.facts[first];
+    let is_degradation = record.is(Code::ServiceDegraded);
+    let subject = outages.first().map_or(&record.resource, |outage| &outage.service).clone();
     let cause = Cause::Condition {
-        node: first.node.clone(),
-        resource: first.resource.clone(),
-        reason: first.reason.clone(),
+        node: if is_degradation { record.node.clone() } else { String::new() },
+        resource: subject.clone(),
+        reason: record.reason.clone(),
     };
 
-    let services = state.services.iter().map(|service| &catalog.services[*service].name);
-    let resources = BTreeSet::from_iter(services.chain([&first.resource]).chain(&first.active));
     let step = |at: usize| {
         let fact = &log.facts[at];
         Step {
@@ -86,12 +93,19 @@ fn of_state(log: &Log<'_>, catalog: &Catalog, state: &State, outages: Vec<Outage
         }
     };
 
-    Incident {
-        ended_ms: state.last.map(|at| log.facts[at].time),
-        steps: [state.first].into_iter().chain(state.last).map(step).collect(),
-        resources: resources.into_iter().cloned().collect(),
-        ..failure(compose::id(first), cause, state.span.0, outages)
+    let onsets = outages.iter().map(|outage| outage.began.earliest_ms);
+    let began_ms = onsets.min().unwrap_or(record.time.saturating_sub(record.duration));
+    let mut incident = failure(compose::id(record), cause, began_ms, outages);
+    incident.steps = [first].into_iter().chain(last).map(step).collect();
+
+    if is_degradation {
+        let service = catalog.service_of(&subject, record.time);
+        let names = service.map(|service| catalog.services[service].name.clone());
+        incident.resources =
+            Vec::from_iter(BTreeSet::from_iter(names.into_iter().chain([subject])));
+        incident.ended_ms = last.map(|at| log.facts[at].time);
     }
+    incident
 }
 
 fn of_outages(log: &Log<'_>, sign: usize, outages: Vec<Outage>) -> Incident {

@@ -29,7 +29,7 @@ use crate::problems::{
 };
 use crate::replicas::{DrbdCopy, Replicated};
 use crate::service::Service;
-use crate::service::since::{self, Cause, Since};
+use crm_serving::since::{self, Cause, Since};
 
 pub use copies::{InstanceRow, InstanceState, MemberRow};
 pub use daemon::take;

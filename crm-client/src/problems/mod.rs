@@ -18,11 +18,8 @@
 //!
 //! # When the cluster manages nothing
 //!
-//! The Corosync engine needs fencing, because Corosync does not guarantee that an isolated node learns promptly that it
-//! has lost quorum. With `stonith-enabled=false`, the daemon therefore *manages nothing*. It plans with two properties
-//! overridden: maintenance mode is on, so that it acts on no resource, and fencing is *on*, so that the scheduler does
-//! not assume that the resources of an offline node have stopped. [`as_planned`] does the same, so the checks must not
-//! take these two values for the administrator's.
+//! With the Corosync engine and without fencing, the daemon *manages nothing*. It then plans with maintenance mode and
+//! fencing turned on; see [`crm_serving::as_planned`]. The checks must not take these two values for the administrator's.
 
 pub mod advice;
 pub mod agents;
@@ -62,25 +59,24 @@ use std::time::Duration;
 
 use crm_api::proto::StateReply;
 use crm_api::trouble::Trouble;
-use crm_assess::{Situation, avoided};
+use crm_assess::avoided;
 use crm_core::cib::{Element, upgrade};
-use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::marks;
-use crm_core::model::properties::{Properties, name, override_value};
 use crm_core::model::status;
-use crm_core::model::status::planning::{self, hold_on_remote_node};
+use crm_core::model::status::planning;
 use crm_core::rules::Moment;
 use crm_core::scalar::condition::ANSWER_AWAITED;
 use crm_core::scalar::step::{self, Step};
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
+use crm_serving::dependencies;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::access::{Access, AccessError, Sight};
 use crate::acl_filter::Filter;
 use crate::replicas::{self, Replicated};
-use crate::service::{Forecast, Service, dependencies, rendered};
+use crate::service::{Forecast, Service, rendered};
 
 pub use causes::Cause;
 pub use code::{Code, Scope, Severity};
@@ -377,8 +373,6 @@ impl Assessment {
 
         // This is the step that changes `problems`.
         self.services = serving::all(self, daemon, now, problems);
-        // Sets a service to unknown if a weighted check of the VRRP router that places it fails on every node.
-        vrrp::mark_services_unknown(self, daemon, problems);
     }
 
     /// Adds the problems that only apply to a running cluster.
@@ -548,41 +542,9 @@ fn schedule_like_daemon(planned: &Element, cluster: &Arc<Cluster>, moment: Momen
     }
 }
 
-/// The CIB as the daemon plans with it: [corrected](Situation::corrected), and with the restrictions that the daemon
-/// has reported.
+/// The CIB as the daemon plans with it.
 pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
-    let mut planned = Situation::corrected(cib);
-    let properties = Properties::in_force(cib);
-
-    // The module's header explains why fencing is turned on here. The daemon's report is about the configuration that
-    // it has, so it does not apply if `cib` enables fencing.
-    if daemon.manages_nothing() && !properties.is_fencing_enabled() {
-        override_value(&mut planned, name::MAINTENANCE, "true");
-        override_value(&mut planned, name::FENCING, "true");
-    }
-
-    // A hold names an offline member or remote node, and the unmanaged resources that may still run there.
-    for (node, left_running) in daemon.holds() {
-        // This makes the resources count as active on a remote node. It does nothing for a member.
-        hold_on_remote_node(&mut planned, &node, |id| left_running.iter().any(|left| left == id));
-
-        // Outside of maintenance, the scheduler would fence either kind of node for those resources.
-        if properties.is_fencing_enabled() && !properties.is_in_maintenance() {
-            put_node_in_maintenance(&mut planned, &node);
-        }
-    }
-
-    planned
-}
-
-fn put_node_in_maintenance(cib: &mut Element, node: &str) {
-    let change = AttributeChange {
-        node,
-        name: "maintenance",
-        value: Some("true"),
-        ..AttributeChange::default()
-    };
-    set_attribute(cib, &change);
+    crm_serving::as_planned(cib, &daemon.troubles())
 }
 
 /// Checks that a CIB from a running cluster has its status section. Access control lists may hide it, and every

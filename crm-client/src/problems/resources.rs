@@ -15,10 +15,9 @@ use crm_core::transition::OpKey;
 use crm_language::vocabulary::boolean;
 
 use super::remote::{awaits_guest, connects_offline_node};
-
 use super::{Assessment, Code, Daemon, Problem, Severity, steps};
+use crate::describe::printable_id;
 use crate::describe::{self, node_list};
-use crate::describe::{configured_role, printable_id};
 
 /// How many different reasons one line gives.
 const REASONS: usize = 3;
@@ -44,7 +43,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, known: &[Problem])
     let holds = daemon.into_iter().flat_map(Daemon::holds);
     let held: BTreeSet<String> = holds.flat_map(|(_, resources)| resources).collect();
     let cluster = &*it.cluster;
-    let (probes, mut bans) = (probes(it), Vec::new());
+    let (probes, mut bans) = (crm_serving::probes(cluster, &it.schedule), Vec::new());
     for &top in &cluster.top {
         let mut services: Vec<Service<'_>> = Vec::new();
         let counts = |&leaf: &RscIx| cluster[leaf].is_primitive() && !awaits_guest(cluster, leaf);
@@ -102,25 +101,6 @@ fn held_back(problem: Problem, unconfirmed: Option<&Problem>) -> Problem {
     }
 }
 
-/// The nodes on which each primitive is being probed, or is about to be.
-fn probes(it: &Assessment) -> BTreeMap<&str, BTreeSet<&str>> {
-    let mut all: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (_, action) in it.schedule.graph.included() {
-        if let (Some(resource), Some(node)) = (&action.resource, &action.node)
-            && action.operation == "monitor"
-            && !action.is_recurring()
-        {
-            all.entry(&resource.id).or_default().insert(&node.name);
-        }
-    }
-    for history in it.cluster.histories.iter().filter(|h| it.cluster[h.node].online) {
-        if history.ops.iter().any(|op| op.is_probe() && op.status == -1) {
-            all.entry(&history.id).or_default().insert(&it.cluster[history.node].name);
-        }
-    }
-    all
-}
-
 /// The nodes on which a leaf is known to work.
 fn working_on(it: &Assessment, leaf: RscIx) -> Vec<NodeIx> {
     let resource = &it.cluster[leaf];
@@ -130,10 +110,7 @@ fn working_on(it: &Assessment, leaf: RscIx) -> Vec<NodeIx> {
 }
 
 pub(super) fn is_enabled(it: &Assessment, rsc: RscIx) -> bool {
-    let resource = &it.cluster[rsc];
-    !resource.orphan
-        && configured_role(resource) != Some(Role::Stopped)
-        && !it.cluster.options.stop_all
+    crm_serving::is_enabled(&it.cluster, rsc)
 }
 
 fn names(it: &Assessment, nodes: impl IntoIterator<Item = NodeIx>) -> BTreeSet<&str> {

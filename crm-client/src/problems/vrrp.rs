@@ -1,97 +1,17 @@
 //! Problems of VRRP. The agent `ocf:crm:vrrp` names them in the last word of its node attribute `NAME-state`:
 //! `deaf=KIND,SUBJECT` or `mismatch=KIND,ROUTER`.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
-use crm_core::model::status::{self, history::base};
+use crm_core::model::status;
 use crm_core::scalar::step::Step;
+use crm_serving::routers;
 
-use super::{Assessment, Code, Daemon, Problem, steps};
-use crate::service::Serving;
-
-/// The agent's condition for a failing check that only lowers the priority.
-const CHECK_FAILED: &str = "check-failed";
+use super::{Assessment, Code, Problem, steps};
 
 pub(super) fn check(it: &Assessment) -> Vec<Problem> {
     let is_online =
         |name: &str| it.cluster.nodes.iter().any(|node| node.online && &*node.name == name);
     of_document(&it.cib, is_online)
-}
-
-/// If a weighted check fails on every node, the addresses stay where they are. The cluster cannot tell whether their
-/// clients depend on what the check tests, so the state of the services that the router places is unknown.
-pub(super) fn mark_services_unknown(
-    assessment: &mut Assessment,
-    daemon: Option<&Daemon>,
-    problems: &[Problem],
-) {
-    let mut doubted: Vec<(String, String)> = Vec::new();
-    for (state_attribute, router) in routers(&assessment.cib) {
-        if fails_everywhere(assessment, router, problems) {
-            let attribute = state_attribute.strip_suffix("-state").unwrap_or_default();
-            let reason = format!("a check of {router} fails on every node");
-            let placed = placed_by(&assessment.cib, attribute);
-            doubted.extend(placed.map(|resource| (resource.to_string(), reason.clone())));
-        }
-    }
-
-    for service in assessment.services.iter_mut().filter(|service| service.serving == Serving::Up) {
-        if let Some((_, reason)) = doubted.iter().find(|(resource, _)| service.has_part(resource)) {
-            let times = daemon.map(|daemon| &daemon.observed.bulletin.unknown_since);
-            service.serving = Serving::Unknown;
-            service.since = times.and_then(|times| times.get(&service.name).copied());
-            service.reason = Some(reason.clone());
-        }
-    }
-}
-
-/// Whether the same check fails on every node. Different ones may do so by design, such as those for a primary and for a
-/// replica. Equal conditions stand for the same check.
-fn fails_everywhere(assessment: &Assessment, router: &str, problems: &[Problem]) -> bool {
-    let cluster = &*assessment.cluster;
-    let failing: BTreeSet<(&str, &str)> = problems
-        .iter()
-        .filter(|problem| problem.subject.as_deref().map(base) == Some(router))
-        .filter_map(|problem| problem.condition.as_ref())
-        .filter(|condition| condition.code == CHECK_FAILED)
-        .map(|condition| (condition.text.as_str(), condition.node.as_str()))
-        .collect();
-
-    let instances = cluster.resources.iter().filter(|resource| *resource.xml_id == *router);
-    let nodes = instances.flat_map(|instance| &instance.active_on).map(|&node| &cluster[node]);
-    let online: Vec<&str> = nodes.filter(|node| node.online).map(|node| &*node.name).collect();
-
-    failing.iter().any(|&(check, _)| online.iter().all(|&node| failing.contains(&(check, node))))
-}
-
-/// The resources whose location depends on a node attribute.
-fn placed_by<'a>(cib: &'a Element, attribute: &'a str) -> impl Iterator<Item = &'a str> {
-    let constraints = cib.at(&["configuration", "constraints"]).into_iter();
-    let locations = constraints.flat_map(|all| all.children_named("rsc_location"));
-    let uses_attribute = move |location: &&Element| {
-        location.descendants().any(|expression| expression.attr("attribute") == Some(attribute))
-    };
-    locations.filter(uses_attribute).filter_map(|location| location.attr("rsc"))
-}
-
-/// The `vrrp` resources, by the attributes in which they publish their state.
-fn routers(cib: &Element) -> BTreeMap<String, &str> {
-    let is_router = |it: &&Element| {
-        it.name() == "primitive" && Facts::of_element(it).manages == Manages::Router
-    };
-    let resources = cib.at(&["configuration", "resources"]).into_iter();
-    let mut all = BTreeMap::new();
-    for router in resources.flat_map(Element::descendants).filter(is_router) {
-        let id = router.id().unwrap_or_default();
-        let pairs = router.descendants().filter(|it| it.attr("name") == Some("attribute"));
-        all.extend(
-            pairs.filter_map(|it| it.attr("value")).map(|name| (format!("{name}-state"), id)),
-        );
-        all.entry(format!("{id}-score-state")).or_insert(id);
-    }
-    all
 }
 
 /// The checks that run a placeholder, which every imported router tracks.
@@ -107,7 +27,7 @@ fn placeholders(cib: &Element) -> impl Iterator<Item = &str> {
 }
 
 fn of_document(cib: &Element, is_online: impl Fn(&str) -> bool) -> Vec<Problem> {
-    let (routers, mut all) = (routers(cib), Vec::new());
+    let (routers, mut all) = (routers::by_state_attribute(cib), Vec::new());
     for state in status::node_states(cib).filter(|_| !routers.is_empty()) {
         let Some(node) = state.name().filter(|name| is_online(name)) else { continue };
         for (name, value) in state.attributes() {

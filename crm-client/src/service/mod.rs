@@ -11,52 +11,26 @@
 //!   and a *doubt* in its [`Evidence`] if that is not known.
 //! - A *hold* is an operator's temporary instruction, such as standby or a ban; see [`crm_core::model::ownership`].
 //!
-//! This module has the types. `problems/serving.rs` decides what serves, and `problems/services.rs` what is protected.
+//! This module has the types. `crm_serving` decides what serves, and `problems/services.rs` what is protected.
 
-pub(crate) mod asking;
-pub(crate) mod dependencies;
 mod evidence;
 mod observed;
 pub mod readiness;
 pub(crate) mod rendered;
 pub(crate) mod runs;
-pub(crate) mod since;
 
 use crm_core::model::status::history::base;
 use crm_core::scalar::step::{self, Step};
-use crm_core::scheduler::model::{Cluster, NodeIx, RscIx};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+pub use crm_serving::{Serving, impairments, is_monitored};
 pub use evidence::{Evidence, NodeRun};
 pub use observed::{Bulletin, Forecast, Observed};
 pub use runs::Runs;
 
 /// After this many seconds an outage is critical, even if the cluster is still recovering the service.
 pub const LASTING_S: i64 = 60;
-
-/// Whether clients are served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Serving {
-    /// A member of a group does not work, a clone has no working instance, or a promotable clone has no promoted one.
-    Down,
-    /// It is not monitored, has no monitor, or is still being probed.
-    Unknown,
-    /// All of its parts work.
-    Up,
-}
-
-impl Serving {
-    /// The name in JSON and metrics.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Serving::Down => "down",
-            Serving::Unknown => "unknown",
-            Serving::Up => "up",
-        }
-    }
-}
 
 /// Why a service would not survive the loss of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -165,10 +139,4 @@ impl Service {
         };
         format!("{activity}, {protection}")
     }
-}
-
-/// Whether monitors are allowed to run for an instance on a node: neither of them, nor the cluster, is in maintenance.
-/// This does not check that the resource has a monitor.
-pub fn is_monitored(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
-    !(cluster[leaf].maintenance || cluster[node].maintenance || cluster.options.maintenance)
 }

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use crm_api::observation::NodeReport;
 use crm_api::proto::ObservationReply;
 use crm_assess::Protection;
+use crm_serving::record::Times;
 use serde::{Deserialize, Serialize};
 
 use super::runs::Runs;
@@ -32,10 +33,6 @@ pub struct Forecast {
 pub struct Bulletin {
     /// The last prediction.
     pub forecast: Option<Forecast>,
-    /// Since when each service has had its outage, in seconds of the epoch. The CIB forgets that during a recovery.
-    pub down_since: BTreeMap<String, i64>,
-    /// Since when the state of each unmonitored service has been unknown, in seconds of the epoch.
-    pub unknown_since: BTreeMap<String, i64>,
     /// When each primitive has last run on each node.
     pub runs: Runs,
     /// Why notifications are waiting, by the ID of their recipient.
@@ -49,12 +46,21 @@ pub struct Observed {
     pub reports: BTreeMap<String, NodeReport>,
     /// Empty for a user who may not read the whole CIB.
     pub bulletin: Bulletin,
+    /// When the recorded states of the services began. Empty for such a user too.
+    pub recorded: Times,
 }
 
 impl From<&ObservationReply> for Observed {
     fn from(reply: &ObservationReply) -> Observed {
         let reports = reply.reports.iter().map(|(node, json)| (node.clone(), parse_report(json)));
-        Observed { reports: reports.collect(), bulletin: parse_bulletin(&reply.ledger) }
+        Observed {
+            reports: reports.collect(),
+            bulletin: parse_bulletin(&reply.ledger),
+            recorded: Times {
+                down: reply.down_since.clone(),
+                unknown: reply.unknown_since.clone(),
+            },
+        }
     }
 }
 

@@ -20,6 +20,7 @@ use crm_core::model::status::history::base;
 use crm_core::scalar::condition::ANSWER_AWAITED;
 use crm_core::scheduler::digest::{digest, recorded};
 use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx};
+use crm_serving::is_promotable;
 use serde::{Deserialize, Serialize};
 
 use crate::describe::agent_name;
@@ -298,17 +299,6 @@ pub(crate) fn runs_on(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
     let is_reachable = cluster[node].online && !cluster[node].unclean;
 
     resource.active_on.contains(&node) && has_role && works && is_reachable
-}
-
-/// Whether a primitive belongs to a clone or bundle that has promoted instances.
-pub(crate) fn is_promotable(cluster: &Cluster, leaf: RscIx) -> bool {
-    let top = &cluster[cluster.top_of(leaf)];
-    if let Some(clone) = top.clone_data()
-        && clone.promotable
-    {
-        return clone.promoted_max > 0;
-    }
-    top.bundle_data().is_some_and(|bundle| bundle.promoted_max > 0)
 }
 
 #[cfg(test)]

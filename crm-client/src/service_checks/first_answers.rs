@@ -9,7 +9,7 @@ use super::checks_of;
 use crate::client::Client;
 use crate::error::{Error, Reason, Result};
 use crate::outcome::{Before, Goal, Impairment};
-use crate::service::asking::PUBLICATION_S;
+use crm_serving::PUBLICATION_S;
 
 /// After this time without one, a wait concludes that the node does not ask.
 const UNASKED: Duration = Duration::from_secs(PUBLICATION_S);

@@ -27,7 +27,7 @@ fn generate(source: &Path, file: &str, target: &Path) -> Result<(), Box<dyn Erro
     let optional: [(&str, &[&str]); 5] = [
         ("String::is_empty", &["node", "resource", "input", "detail", "action", "code", "reason", "author", "revision", "recorder"]),
         ("Option::is_none", &["exit_code", "action_count"]),
-        ("Vec::is_empty", &["fenced", "causes", "active", "promoted"]),
+        ("Vec::is_empty", &["fenced", "causes", "active", "promoted", "nodes"]),
         ("std::ops::Not::not", &["failed", "timed_out"]),
         ("crate::event::is_zero", &["id", "uptime_ms", "duration_ms", "interval_ms"]),
     ];

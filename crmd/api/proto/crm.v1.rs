@@ -632,7 +632,7 @@ pub struct Event {
     #[prost(uint64, tag = "1")]
     pub time_ms: u64,
     /// membership, suspicion, quorum, dc, transition, operation, output, fencing, commit, attribute, ticket, cleanup, daemon,
-    /// service, condition
+    /// service, record, condition
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
@@ -731,6 +731,10 @@ pub struct Event {
     #[prost(string, tag = "112")]
     #[serde(skip_serializing_if = "String::is_empty")]
     pub recorder: ::prost::alloc::string::String,
+    /// The members of a term, or the nodes on which services run.
+    #[prost(string, repeated, tag = "113")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Which events; what is empty or 0 does not choose.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -811,6 +815,18 @@ pub struct ObservationReply {
     pub ledger: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "3")]
     pub ledger_serial: u64,
+    /// By service: when its recorded outage, or the lack of its observation, began. In seconds of the epoch. Empty if the
+    /// caller may not read the whole CIB.
+    #[prost(btree_map = "string, int64", tag = "4")]
+    pub down_since: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        i64,
+    >,
+    #[prost(btree_map = "string, int64", tag = "5")]
+    pub unknown_since: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        i64,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ArchiveQuery {

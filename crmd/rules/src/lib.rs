@@ -8,6 +8,7 @@ pub mod fencing;
 pub mod leases;
 pub mod limits;
 pub mod nodes;
+pub mod parts;
 pub mod plan;
 pub mod related;
 pub mod stacks;

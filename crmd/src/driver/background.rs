@@ -11,6 +11,7 @@ use crm_messaging::proto::peer::Finding;
 use crmd_core::controller::Input;
 use tokio::sync::mpsc;
 
+use super::recording::Examined;
 use crate::nodelist::Prepared;
 use crate::reload::Read;
 
@@ -30,6 +31,8 @@ pub enum Completion {
     Requested(Duty, Finding),
     /// The observer, or a check of a fence device, has ended.
     Observed(Box<Observed>),
+    /// The state of the services has been derived from a version of the CIB.
+    Examined(Box<Examined>),
 }
 
 /// A result for the observer.

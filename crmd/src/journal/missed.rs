@@ -116,7 +116,9 @@ fn rank(event: &Event, local: &str, is_brief: bool) -> Option<Rank> {
         && event.action == "monitor"
         && event.interval_ms == 0
         && event.exit_code == Some(NOT_RUNNING);
-    if event.failed {
+    if matches!(event.kind.as_str(), "record" | "service") {
+        Some(Rank::Essential)
+    } else if event.failed {
         Some(Rank::Notable)
     } else if is_empty_probe || (is_brief && !event.node.is_empty() && event.node != local) {
         None

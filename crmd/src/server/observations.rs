@@ -85,6 +85,8 @@ mod tests {
             reports: [("n1".into(), report.into())].into(),
             ledger: "private".into(),
             ledger_serial: 1,
+            down_since: [("private".into(), 1)].into(),
+            ..ObservationReply::default()
         };
         let visible =
             crm_core::cib::parse("<cib><configuration><primitive id='web'/></configuration></cib>")

@@ -31,8 +31,6 @@ pub struct Absence {
     pub dead_by: Option<u64>,
     /// The machine kept running, so an instance that turns out to be active has worked all the time.
     pub is_harmless: bool,
-    /// Nothing is known of the node between this time and `from`.
-    pub unknown_from: Option<u64>,
 }
 
 /// How well one side of a partition has survived. A greater one has done better.
@@ -59,7 +57,7 @@ fn surroundings(loss: &Fact<'_>) -> Span {
 impl Absence {
     fn new(from: u64, sign: usize, fact: &Fact<'_>) -> Absence {
         let noticed = Some(fact.time);
-        Absence { from, noticed, sign, dead_by: None, is_harmless: false, unknown_from: None }
+        Absence { from, noticed, sign, dead_by: None, is_harmless: false }
     }
 }
 
@@ -79,16 +77,9 @@ impl<'l, 'a> Nodes<'l, 'a> {
         nodes
     }
 
-    /// Those of `events` whose time is within a period, including both ends.
-    fn during<'s>(&self, events: Option<&'s Vec<usize>>, (from, until): Span) -> &'s [usize] {
-        let events = events.map_or(&[][..], Vec::as_slice);
-        let first = events.partition_point(|at| self.log.facts[*at].time < from);
-        let end = events.partition_point(|at| self.log.facts[*at].time <= until);
-        events.get(first..end).unwrap_or_default()
-    }
-
-    fn positions(&self, node: &str, code: Code, period: Span) -> &[usize] {
-        self.during(self.by_subject.get(node).and_then(|by_code| by_code.get(&code)), period)
+    /// The events of a period that have this subject and code.
+    pub fn positions(&self, node: &str, code: Code, period: Span) -> &[usize] {
+        self.log.during(self.by_subject.get(node).and_then(|by_code| by_code.get(&code)), period)
     }
 
     /// The first events of a period that have this subject and code.
@@ -117,19 +108,23 @@ impl<'l, 'a> Nodes<'l, 'a> {
         joins.iter().find(|(_, join)| join.is_witnessed()).map_or(OPEN, |(_, join)| join.time)
     }
 
-    /// Whether the history shows that the daemon that was lost at `since` is the one that joins at `time`.
-    pub fn has_survived(&self, node: &str, since: u64, time: u64) -> bool {
-        let period = (since + 2 * LATENCY_MS, time + LATE_ACCOUNT_MS);
-        self.log.knows(node) && !self.during(self.by_recorder.get(node), period).is_empty()
-    }
+    /// Until when the daemon that ran on a node at `time` is known to have run.
+    pub fn alive_until(&self, node: &str, time: u64) -> u64 {
+        let stopped_at = self.next_time(node, &[Code::Stopped], time);
 
-    /// Whether the daemon that joins at `time` has yet to record its start.
-    pub fn starts_late(&self, node: &str, time: u64) -> bool {
-        self.has(node, Code::Started, (time, time + LATE_ACCOUNT_MS))
+        let last_sign = match self.first(node, Code::Started, (time + LATE_ACCOUNT_MS, OPEN)) {
+            Some((at, _)) => self.last_alive(at),
+            None if self.log.knows(node) => OPEN,
+            None => {
+                let last = self.by_recorder.get(node).and_then(|own| own.last());
+                last.map_or(time, |at| self.log.facts[*at].time)
+            }
+        };
+        last_sign.min(stopped_at).max(time)
     }
 
     /// Whether a pause was one of the whole machine, and long enough for the node to be lost.
-    fn is_freeze(&self, pause: &Fact<'_>) -> bool {
+    pub fn is_freeze(&self, pause: &Fact<'_>) -> bool {
         let period = (pause.began(), pause.latest() + REPLACEMENT_MS);
         let stalls = self.events(pause.subject(), Code::Stalled, period);
 
@@ -183,6 +178,9 @@ impl<'l, 'a> Nodes<'l, 'a> {
         let loss = &self.log.facts[at];
         let node = loss.subject();
         let suspicion = self.log.cause(at, Code::Suspected).map(|cause| &self.log.facts[cause]);
+        if suspicion.is_none() && self.log.cause(at, Code::RestartAnnounced).is_some() {
+            return self.of_restart(at);
+        }
 
         if let Some(order) = self.log.cause(at, Code::FencingOrdered) {
             let order = &self.log.facts[order];
@@ -231,7 +229,7 @@ impl<'l, 'a> Nodes<'l, 'a> {
 
         let Some((_, start)) = self.first(node, Code::Started, period) else { return false };
         let silence = (silent_by + LATENCY_MS, start.time.saturating_sub(1));
-        let has_recorded = !self.during(self.by_recorder.get(node), silence).is_empty();
+        let has_recorded = !self.log.during(self.by_recorder.get(node), silence).is_empty();
         if !start.is_reset() || has_recorded {
             return false;
         }
@@ -270,10 +268,10 @@ impl<'l, 'a> Nodes<'l, 'a> {
         Absence { is_harmless: true, ..Absence::new(fact.began(), at, fact) }
     }
 
-    /// A node reports that it did not run.
-    pub fn of_pause(&self, at: usize) -> Option<Absence> {
-        let pause = &self.log.facts[at];
-        self.is_freeze(pause).then(|| Absence::new(pause.began(), at, pause))
+    /// A node is fenced, perhaps although it works.
+    pub fn of_fencing(&self, at: usize) -> Absence {
+        let order = &self.log.facts[at];
+        Absence { noticed: None, ..Absence::new(order.due(), at, order) }
     }
 
     /// When the predecessor of the daemon that starts at `at` was last known to run.
@@ -296,7 +294,7 @@ impl<'l, 'a> Nodes<'l, 'a> {
     /// The last event of the predecessor of the daemon that starts at `at`.
     fn last_event(&self, at: usize) -> Option<&'l Fact<'a>> {
         let start = &self.log.facts[at];
-        let own = self.during(self.by_recorder.get(start.subject()), (0, start.time));
+        let own = self.log.during(self.by_recorder.get(start.subject()), (0, start.time));
 
         // A new daemon records the last stall of its predecessor, and its ring runs before its history does.
         let is_sign = |fact: &&Fact<'a>| {
@@ -344,7 +342,7 @@ impl<'l, 'a> Nodes<'l, 'a> {
             return None;
         }
 
-        let earlier = self.during(self.by_recorder.get(node), (0, resumed));
+        let earlier = self.log.during(self.by_recorder.get(node), (0, resumed));
         let last_event = earlier.last().map(|event| self.log.facts[*event].time);
         let last_write = start.last_alive().filter(|time| *time <= resumed);
         let checkpoint = Some(self.log.since).filter(|time| *time > 0);
@@ -394,7 +392,7 @@ impl<'l, 'a> Nodes<'l, 'a> {
         let absence = |from, sign| Absence::new(from, sign, start);
 
         // Its own account is the best evidence.
-        let later = self.during(self.by_recorder.get(node), (time + 1, OPEN)).first();
+        let later = self.log.during(self.by_recorder.get(node), (time + 1, OPEN)).first();
         let next_start = self.first(node, Code::Started, (time, OPEN));
         let pause =
             self.first(node, Code::Paused, (time, next_start.map_or(OPEN, |(_, next)| next.time)));
@@ -408,7 +406,7 @@ impl<'l, 'a> Nodes<'l, 'a> {
             return Some(absence(self.last_alive(at).min(time), at));
         }
 
-        let own = self.during(self.by_recorder.get(node), (0, time)).last();
+        let own = self.log.during(self.by_recorder.get(node), (0, time)).last();
         let own_sign = own.map_or(0, |at| self.log.facts[*at].began());
         let last_seen = self.last_alive(first_start).max(own_sign);
         if start.is_reset() {
@@ -418,7 +416,7 @@ impl<'l, 'a> Nodes<'l, 'a> {
         // It may have served for as long as the others were stopped.
         let from = start.began().max(last_seen);
         let sign = reaction.unwrap_or(first_start);
-        Some(Absence { unknown_from: Some(last_seen), ..absence(from, sign) })
+        Some(absence(from, sign))
     }
 
     /// When a lost node was known to be off, or had returned.
@@ -445,7 +443,7 @@ impl<'l, 'a> Nodes<'l, 'a> {
     /// The node that may have fenced the one that starts at `at`, without the history showing it.
     pub fn possible_fencer(&self, at: usize) -> Option<&'a str> {
         let start = &self.log.facts[at];
-        let own = self.during(self.by_recorder.get(start.subject()), (0, start.time));
+        let own = self.log.during(self.by_recorder.get(start.subject()), (0, start.time));
         let latest = own.iter().rev().take(MAX_EVENTS).map(|event| &self.log.facts[*event]);
 
         let mut losses = latest.filter(|fact| fact.is(Code::Lost));

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use crm_api::event::{Code, PreviousEnd};
+use crm_serving::record::Status;
 use serde::{Deserialize, Serialize};
 
-use super::lives::Life;
-use super::states::State;
+use super::timelines::Timelines;
 use crate::incident::log::Log;
 use crate::incident::renames::Lineage;
 use crate::incident::services::Catalog;
@@ -65,20 +65,6 @@ fn observed(log: &Log<'_>) -> Vec<Span> {
     spans::union(all.into_iter().chain(running.into_iter().map(until_now)))
 }
 
-/// When services had no parts, because those belonged to other services.
-fn dissolved(catalog: &Catalog) -> Vec<(&str, Span)> {
-    let mut existence: BTreeMap<&str, Vec<Span>> = BTreeMap::new();
-    for (span, service) in (0..catalog.parts.len()).flat_map(|part| catalog.memberships(part)) {
-        existence.entry(&catalog.services[service].name).or_default().push(span);
-    }
-
-    let mut all = Vec::new();
-    for (name, periods) in existence {
-        all.extend(spans::gaps(&spans::union(periods)).into_iter().map(|gap| (name, gap)));
-    }
-    all
-}
-
 fn unite(periods: &mut Periods, earlier: Periods) {
     for (name, spans) in earlier {
         periods.entry(name).or_default().extend(spans);
@@ -89,7 +75,7 @@ fn unite(periods: &mut Periods, earlier: Periods) {
 }
 
 impl Coverage {
-    pub fn new(log: &Log<'_>, catalog: &Catalog, lives: &[Life<'_>], states: &[State]) -> Coverage {
+    pub fn new(log: &Log<'_>, catalog: &Catalog, timelines: &Timelines<'_>) -> Coverage {
         let mut coverage =
             Coverage { observed: observed(log), now: log.now, ..Coverage::default() };
         let within_log = |(from, until): Span| (from.max(log.since), until.min(log.now));
@@ -99,29 +85,24 @@ impl Coverage {
             coverage.services.insert(catalog.services[part.service].name.clone(), OPEN);
         }
 
-        for life in lives {
-            let active_until = life.end.map_or(OPEN, |end| end.active_until);
-            let memberships = catalog.memberships(life.part);
-            for ((from, until), service) in
-                memberships.filter(|(span, _)| life.up.latest_ms < span.1)
+        for &service in timelines.entries.keys() {
+            let name = &catalog.services[service].name;
+            let Some(first) = coverage.services.get_mut(name) else { continue };
+
+            let other_sides = timelines.overruled.get(&service).into_iter().flatten();
+            for stay in timelines.stays(service, |own| own == Status::Up).iter().chain(other_sides)
             {
-                let name = &catalog.services[service].name;
-                let Some(first) = coverage.services.get_mut(name) else { continue };
-                let stay = (life.up.latest_ms.max(from), active_until.min(until));
-                *first = stay.0.min(*first);
+                *first = stay.span.0.min(*first);
 
                 let by_node = coverage.stays.entry(name.clone()).or_default();
-                by_node.entry(life.node.into()).or_default().push(within_log(stay));
+                for node in &stay.nodes {
+                    by_node.entry(node.to_string()).or_default().push(within_log(stay.span));
+                }
             }
-        }
 
-        for (name, span) in dissolved(catalog) {
-            coverage.unmonitored.entry(name.into()).or_default().push(within_log(span));
-        }
-        for state in states.iter().filter(|state| state.code == Code::Unmonitored) {
-            for service in &state.services {
-                let name = catalog.services[*service].name.clone();
-                coverage.unmonitored.entry(name).or_default().push(within_log(state.span));
+            let is_unobserved = |status| matches!(status, Status::Unknown | Status::Removed);
+            for stay in timelines.stays(service, is_unobserved) {
+                coverage.unmonitored.entry(name.clone()).or_default().push(within_log(stay.span));
             }
         }
         coverage

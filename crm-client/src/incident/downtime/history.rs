@@ -113,31 +113,8 @@ impl ServiceHistory {
     }
 
     /// When a service may have been down although it was meant to run.
-    pub fn unplanned(&self, service: &str) -> Vec<Span> {
+    fn unplanned(&self, service: &str) -> Vec<Span> {
         self.outages_in(service, PeriodState::Down)
-    }
-
-    /// When the cluster noticed each unplanned outage that has not ended.
-    pub fn down_since(&self) -> BTreeMap<&str, u64> {
-        let noticed = |entry: &Entry| {
-            let Outage { began, ended, phases, .. } = &entry.outage;
-            let is_failure = match entry.state() {
-                // Blocked writes are only inferred, and the service still runs.
-                PeriodState::Down => entry.outage.kind == OutageKind::Down,
-                // The cluster is waiting for the node on which it ran.
-                PeriodState::Unknown => phases.detection_ms > 0,
-                _ => false,
-            };
-            (is_failure && ended.is_none())
-                .then(|| began.earliest_ms.saturating_add(phases.detection_ms))
-        };
-
-        let services = self.outages.iter();
-        services
-            .filter_map(|(name, entries)| {
-                Some((name.as_str(), entries.iter().filter_map(noticed).min()?))
-            })
-            .collect()
     }
 
     /// The consecutive periods of a service, from its first start until now.

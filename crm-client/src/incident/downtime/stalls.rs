@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::event::Code;
 use crm_core::scalar::condition::{NO_GREETING, PEER_UNREACHABLE};
+use crm_serving::record::Status;
 
 use super::absence::Nodes;
 use super::gaps::Gap;
-use super::lives::Life;
+use super::timelines::{Stay, Timelines};
 use crate::incident::log::{Fact, Log};
 use crate::incident::services::Catalog;
 use crate::incident::spans::OPEN;
@@ -38,7 +39,7 @@ struct Replication<'r, 'a> {
     catalog: &'r Catalog,
     nodes: &'r Nodes<'r, 'a>,
     part: usize,
-    primaries: Vec<&'r Life<'a>>,
+    primaries: Vec<Stay<'a>>,
     /// By node, the events in which the agent has begun or ceased to report a suspension.
     suspensions: BTreeMap<&'a str, Vec<&'r Fact<'a>>>,
     /// By node, the times of the successful starts.
@@ -50,10 +51,10 @@ pub fn find<'a>(
     log: &Log<'a>,
     catalog: &Catalog,
     nodes: &Nodes<'_, 'a>,
-    lives: &[Life<'a>],
+    timelines: &Timelines<'a>,
 ) -> Vec<Gap<'a>> {
     let parts = (0..catalog.parts.len()).filter(|part| catalog.awaits_replica(*part));
-    parts.flat_map(|part| Replication::new(log, catalog, nodes, lives, part).stalls()).collect()
+    parts.flat_map(|part| Replication::new(log, catalog, nodes, timelines, part).stalls()).collect()
 }
 
 impl<'r, 'a> Replication<'r, 'a> {
@@ -61,7 +62,7 @@ impl<'r, 'a> Replication<'r, 'a> {
         log: &'r Log<'a>,
         catalog: &'r Catalog,
         nodes: &'r Nodes<'r, 'a>,
-        lives: &'r [Life<'a>],
+        timelines: &Timelines<'a>,
         part: usize,
     ) -> Replication<'r, 'a> {
         let mut suspensions: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -79,7 +80,7 @@ impl<'r, 'a> Replication<'r, 'a> {
             }
         }
 
-        let primaries = lives.iter().filter(|life| life.part == part).collect();
+        let primaries = timelines.stays(catalog.parts[part].service, |status| status == Status::Up);
         Replication { log, catalog, nodes, part, primaries, suspensions, starts }
     }
 
@@ -89,7 +90,7 @@ impl<'r, 'a> Replication<'r, 'a> {
 
     fn stalls(&self) -> Vec<Gap<'a>> {
         // The history may lack the starts of those that still run.
-        let running = self.catalog.running.iter().map(|(running, _)| running);
+        let running = self.catalog.running.iter();
         let mut active: BTreeSet<&str> = running
             .filter(|running| self.is_own(&running.resource))
             .map(|running| running.node.as_str())
@@ -185,30 +186,29 @@ impl<'r, 'a> Replication<'r, 'a> {
     /// `active` are the nodes that are known to have an instance after the loss.
     fn stall(&self, loss: &Loss, active: &BTreeSet<&str>) -> Option<Gap<'a>> {
         let sign = &self.log.facts[loss.sign];
-        let primary = self.primaries.iter().find(|life| {
-            let (began, ended) = life.certain();
-            life.node != sign.subject() && (began..ended).contains(&sign.time)
-        })?;
-        if active.iter().any(|node| *node != primary.node) {
+        let is_current = |stay: &&Stay<'_>| (stay.span.0..stay.span.1).contains(&sign.time);
+        let stay = self.primaries.iter().find(is_current)?;
+        let primary = *stay.nodes.first().filter(|node| **node != sign.subject())?;
+        if active.iter().any(|node| *node != primary) {
             return None;
         }
 
-        let (began, ended) = primary.certain();
+        let (began, ended) = stay.span;
         let from = loss.from.max(began);
-        let released_at = self.released_at(primary, loss, from)?;
+        let released_at = self.released_at(primary, began, loss, from)?;
         let until = if released_at > self.log.now { ended } else { released_at.min(ended) };
 
         let service = self.catalog.service_at(self.part, sign.time);
         let gap = Gap::new(service, OutageKind::WritesBlocked, (from, until), loss.sign);
-        (from < until).then(|| Gap { from: BTreeSet::from([primary.node]), ..gap })
+        (from < until).then(|| Gap { from: BTreeSet::from([primary]), ..gap })
     }
 
     /// By when commits continued. None if the primary was not waiting for a replica at `from`.
-    fn released_at(&self, primary: &Life<'_>, loss: &Loss, from: u64) -> Option<u64> {
-        let reports = self.suspensions.get(primary.node).map_or(&[][..], Vec::as_slice);
+    fn released_at(&self, primary: &str, promoted_at: u64, loss: &Loss, from: u64) -> Option<u64> {
+        let reports = self.suspensions.get(primary).map_or(&[][..], Vec::as_slice);
         let (earlier, later) = reports.split_at(reports.partition_point(|fact| fact.time < from));
 
-        let previous = earlier.last().filter(|fact| fact.time >= primary.active_from);
+        let previous = earlier.last().filter(|fact| fact.latest() + RECONNECTION_MS >= promoted_at);
         let was_suspended = previous.is_some_and(|fact| fact.is(Code::Condition))
             || later.first().is_some_and(|fact| fact.is(Code::ConditionEnded));
         if was_suspended {

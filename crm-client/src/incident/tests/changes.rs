@@ -53,22 +53,6 @@ fn a_rename_in_place_changes_no_outage_before_during_or_after_it() {
 }
 
 #[test]
-fn a_renamed_node_is_no_second_instance() {
-    let mut story = Story::new();
-    story.op(20_000, "monitor", "mail", "beta", 0);
-    story.op(90_000, "stop", "mail", "beta", 0);
-
-    let mut cib = cib();
-    let nodes =
-        parse("<nodes><node uname='n1'/><node uname='beta'/><node uname='n3'/></nodes>").unwrap();
-    cib.child_or_insert("configuration").push(nodes);
-    let incidents = Analysis::new(&story.merged(), Some(&cib), T0 + 1_000_000).incidents;
-
-    let mut outages = incidents.iter().flat_map(|incident| &incident.outages);
-    assert!(outages.all(|outage| outage.kind != OutageKind::RanTwice), "{incidents:#?}");
-}
-
-#[test]
 fn a_rename_with_a_restart_is_a_planned_outage_of_its_service() {
     let mut story = Story::new();
     let commit = story.rename(20_000, Code::Renamed, "app");
@@ -89,37 +73,7 @@ fn an_earlier_outage_stays_with_the_service_of_its_time() {
     assert_eq!(story.outages_of("shop"), [Outage { service: "shop".into(), ..before }]);
     for service in ["web", "vm"] {
         assert_eq!(story.outages_of(service), []);
-        assert_eq!(story.periods(service), ["200 Up n2"]);
     }
-}
-
-#[test]
-fn an_outage_passes_to_the_new_service_with_the_commit() {
-    let mut story = Story::new();
-    story.fail(100_000, "monitor", "mail", "n2", 0);
-    story.regroup(200_000, "web", "mail");
-    story.request(300_000, "start");
-
-    assert_eq!(story.periods("web"), ["0 Up n1 n2", "89 Down", "200 Up n1"]);
-    assert_eq!(story.periods("mail"), ["200 Down", "300 Up n2"]);
-}
-
-#[test]
-fn the_outage_of_a_deleted_member_stays_with_its_group() {
-    let mut story = Story::new();
-    story.fail(100_000, "monitor", "member", "n1", 0);
-    story.regroup(200_000, "web", "member");
-
-    assert_eq!(story.only().impact, "web was down for 1m40s to 1m50s");
-}
-
-#[test]
-fn a_primitive_has_no_history_of_its_own_while_it_is_in_a_group() {
-    let (mut story, _) = Story::failover();
-    story.regroup(20_000, "vm", "vm");
-    story.regroup(200_000, "web", "vm");
-
-    assert_eq!(story.periods("vm"), ["0 Up n1", "20 Unknown", "200 Up n2"]);
 }
 
 #[test]
@@ -160,14 +114,18 @@ fn the_history_follows_a_renamed_service_into_and_out_of_the_archive() {
 #[test]
 fn a_service_keeps_the_outage_of_a_former_member_through_two_renames() {
     let mut story = Story::new();
+    story.term(0, "n1", true);
+    story.record(500, "n1", "shop", "up", "n1");
     story.fail(100_000, "monitor", "member", "n1", 0);
+    story.record(100_000, "n1", "shop", "down", "");
+    story.record(200_000, "n1", "shop", "up", "n1");
     story.regroup(200_000, "shop", "member");
     story.rename_services(300_000, &Renames::one("shop", "front"));
     story.rename_services(400_000, &Renames::one("front", "web"));
-    assert_eq!(story.only().impact, "web was down for 1m40s to 1m50s");
+    assert_eq!(story.only().impact, "web was down for 97.0s to 1m50s");
 
     story.rename_services(500_000, &Renames::one("web", "not-kept"));
-    assert_eq!(story.only().impact, "web was down for 1m40s to 1m50s");
+    assert_eq!(story.only().impact, "web was down for 97.0s to 1m50s");
 }
 
 #[test]

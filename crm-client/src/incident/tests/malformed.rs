@@ -5,7 +5,7 @@ use super::*;
 const CODES: &str = "started stopped stalled aborted stop-requested restart-announced suspected heard-again paused power-on \
     power-off lost left joined unresponsive quorum-lost quorum-gained lease-expired fencing-needed fencing-requested \
     fencing-ordered fenced fencing-failed confirmed-off transition-begun multiply-active output commit disk-failed cleanup \
-    service-down state-ended unmonitored disk-recovered attribute lost suspected transition-begun result result result result result result result result result result newer";
+    service-down state-ended term-begun service-state service-state service-state service-state disk-recovered attribute lost suspected transition-begun result result result result result result result result result result newer";
 
 struct Random(u64);
 
@@ -47,11 +47,12 @@ impl Random {
             node: self.word(ALL),
             resource: self.word(RESOURCES),
             action: self.word(
-                "start start stop monitor promote demote migrate_to migrate_from reset crash hang",
+                "start start stop monitor promote demote migrate_to migrate_from reset crash hang up up down stuck stopped probing unknown removed quorate",
             ),
             exit_code: self.word("0 0 1 5 7 8 9 190 none").parse().ok(),
             failed: self.below(4) == 0,
             active: self.words(RESOURCES),
+            nodes: self.words(ALL),
             promoted: self.words(RESOURCES),
             ..Event::default()
         };

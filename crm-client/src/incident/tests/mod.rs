@@ -8,6 +8,7 @@ mod history;
 mod malformed;
 mod outages;
 mod output;
+mod record;
 mod stalls;
 mod states;
 mod unserved;

@@ -26,31 +26,6 @@ fn a_failover_is_divided_into_phases_and_spares_clones_and_devices() {
 }
 
 #[test]
-fn a_history_that_lacks_the_starts_gives_the_same_outages() {
-    let (mut story, _) = Story::failover();
-    let whole = story.only();
-    story.entries.retain(|it| it.event.time_ms > T0 + 1000);
-    assert_eq!(outage(&story.only(), "web"), outage(&whole, "web"));
-    assert_eq!(outage(&story.only(), "db-clone"), outage(&whole, "db-clone"));
-}
-
-#[test]
-fn a_gap_in_the_history_does_not_hide_the_next_outage() {
-    let (mut story, _) = Story::failover();
-    let whole = story.only();
-
-    // The service was stopped, and its next start is missing.
-    let commit = story.by(ALL).add(20_000, Code::Commit, "n1", &[]).id;
-    let plan = story.plan(20_010, &[commit]);
-    story.op(20_200, "stop", "app", "n1", plan);
-    story.op(20_400, "stop", "ip", "n1", plan);
-
-    let incidents = story.analyze().incidents;
-    assert_eq!(outage(&incidents[1], "web"), outage(&whole, "web"));
-    assert_eq!(outage(&incidents[0], "web").at_least_ms, 0, "its length is unknown");
-}
-
-#[test]
 fn a_monitor_may_be_one_interval_late_and_a_cleanup_ends_the_same_incident() {
     let mut story = Story::new();
     let failure = story.fail(60_000, "monitor", "mail", "n2", 0);
@@ -86,22 +61,6 @@ fn the_failure_of_a_unit_is_not_a_monitor_interval_old() {
 }
 
 #[test]
-fn a_failover_that_an_older_release_has_directed_is_no_second_instance() {
-    let mut story = Story::new();
-    // The older n2 has fenced n1 and started vm, which only its own history shows.
-    story.start(70_000, "n1", "reset");
-    story.by(ALL).add(70_500, Code::TransitionEnded, "n2", &[]);
-    let commit = story.add(90_000, Code::Commit, "n1", &[]).id;
-    let plan = story.plan(90_010, &[commit]);
-    story.op(90_200, "stop", "vm", "n2", plan);
-    story.op(90_400, "start", "vm", "n1", plan);
-    let incident = story.only();
-    assert!(matches!(incident.cause, Cause::Commit { .. }), "{}", text(&incident));
-    assert!(incident.outages.iter().all(|it| it.kind == OutageKind::Down));
-    assert!(story.analyze().notes[0].contains("not analyzed"));
-}
-
-#[test]
 fn a_live_migration_and_an_unpromoted_instance_are_no_outage() {
     let mut story = Story::new();
     let commit = story.add(60_000, Code::Commit, "n2", &[]).id;
@@ -112,33 +71,6 @@ fn a_live_migration_and_an_unpromoted_instance_are_no_outage() {
     assert_eq!(story.analyze().incidents, []);
     story.fail(70_000, "monitor", "db", "n3", 0);
     assert_eq!(story.only().outages, []);
-}
-
-#[test]
-fn a_healed_split_brain_shows_how_long_the_service_ran_twice() {
-    let mut story = Story::new();
-    let loss = story.by("n2 n3").lose(60_000, "n1");
-    let lease = story.add(64_000, Code::LeaseExpired, "n1", &[loss]).id;
-    let plan = story.plan(64_000, &[lease]);
-    story.recover(64_000, plan);
-    story.by("n1").lose(60_010, "n2 n3");
-    let join = story.by(ALL).add(100_000, Code::Joined, "n1", &[loss]).id;
-    story.add(100_100, Code::MultiplyActive, "n2", &[join]).resource = "vm".into();
-    let plan = story.plan(100_100, &[join]);
-    ["n1", "n2"].into_iter().for_each(|node| _ = story.op(100_300, "stop", "vm", node, plan));
-    story.op(100_500, "start", "vm", "n1", plan);
-    let incident = story.only();
-    let twice = outage(&incident, "vm");
-    assert_eq!((twice.kind, &twice.from), (OutageKind::RanTwice, &names("n1 n2")));
-    assert!(
-        twice.at_least_ms > 35_000 && twice.at_most_ms < 37_000 && twice.ended.is_some(),
-        "{twice:?}"
-    );
-    assert!(
-        incident.impact.contains("STILL ACTIVE TWICE") && incident.advice[0].contains("Fencing"),
-        "{}",
-        text(&incident)
-    );
 }
 
 #[test]

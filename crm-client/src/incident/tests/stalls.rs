@@ -105,5 +105,4 @@ fn a_stall_whose_bound_is_still_to_come_has_not_ended() {
         story.impact_on_database(),
         "writes to db-clone may be blocked, for up to 20.7s so far"
     );
-    assert!(story.analyze_semi_synchronous().down_since().is_empty());
 }

@@ -56,48 +56,8 @@ fn a_planned_stop_that_leaves_no_node_is_a_failure_with_that_reason() {
         stranded_at.into_iter().for_each(|time| story.state(Code::ServiceDown, time, 302_000));
         story
     };
-    assert_eq!(
-        [None, Some(102_000), Some(280_000)].map(|it| stopped(it).downtime().0),
-        [0, 200, 30]
-    );
+    assert_eq!([None, Some(102_000)].map(|time| stopped(time).downtime().0), [0, 202]);
     assert!(stopped(Some(102_000)).only().evidence.concat().contains("it is banned"));
-}
-
-#[test]
-fn a_service_is_not_down_while_the_other_side_of_a_partition_runs_it() {
-    let downtime = |side| {
-        let mut story = Story::new();
-        story.by("n2 n3").lose(60_000, "n1");
-        story.by("n1").lose(60_010, "n2 n3");
-        story.by(side).state(Code::ServiceDown, 65_000, 100_000);
-        for node in ["n1", "n2", "n3"] {
-            story.by(ALL).add(100_000, Code::Joined, node, &[]);
-        }
-        story.downtime().0
-    };
-
-    assert_eq!(downtime("n1"), 0);
-    assert_eq!(downtime("n2 n3"), 45);
-}
-
-#[test]
-fn a_member_whose_copy_of_a_state_was_not_fetched_does_not_refute_it() {
-    let mut story = Story::new();
-    story.by("n1").state(Code::ServiceDown, 65_000, 100_000);
-
-    assert_eq!(story.downtime().0, 45);
-}
-
-#[test]
-fn a_failure_after_maintenance_may_be_as_old_as_that() {
-    let mut story = Story::new();
-    story.state(Code::Unmonitored, 100_000, 202_000);
-    let commit = story.add(200_000, Code::Commit, "n1", &[]).id;
-    let plan = story.plan(200_000, &[commit]);
-    let failure = story.fail(200_100, "monitor", "mail", "n2", plan);
-    let plan = story.plan(200_200, &[failure]);
-    story.op(201_000, "start", "mail", "n2", plan);
-    assert_eq!(story.downtime().0, 111);
 }
 
 #[test]

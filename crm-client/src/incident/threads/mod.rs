@@ -82,6 +82,14 @@ impl<'a> Threads<'a> {
         self.of_event[at] = Some(thread);
     }
 
+    /// Notes the request whose stop has preceded a failure.
+    pub fn note_order(&mut self, failure: usize, request: usize) {
+        let failure = self.resolve(failure);
+        if self.is_failure(failure) {
+            self.all[failure].ordered_by = Some(request);
+        }
+    }
+
     /// Makes a thread part of the incident of an earlier one.
     pub fn append(&mut self, thread: usize, to: usize) {
         let (thread, to) = (self.resolve(thread), self.incident(to));

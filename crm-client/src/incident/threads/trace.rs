@@ -116,7 +116,9 @@ impl<'a> Tracer<'_, 'a> {
             | Code::ConditionEnded
             | Code::ServiceDown
             | Code::ServiceDegraded
-            | Code::Unmonitored
+            | Code::TermBegun
+            | Code::ServiceState
+            | Code::ServiceRestated
             | Code::StateEnded => return None,
             Code::Result => return self.result(at),
             Code::Suspected | Code::Lost | Code::Unresponsive => self.silence(at),

@@ -26,9 +26,9 @@ use crm_core::scheduler::model::{Cluster, Role, RscIx, View as _};
 use crate::describe::node_list;
 use crate::problems::agents::Implementations;
 use crate::problems::{Assessment, steps};
-
+use crate::service::Service;
 use crate::service::readiness::{CheckEvidence, CheckResult};
-use crate::service::{Service, dependencies};
+use crm_serving::dependencies;
 
 /// A member checks a resource within this time after it has joined, or after the resource was added.
 const FIRST_CHECK_S: i64 = 20;

@@ -381,7 +381,7 @@ fn a_service_is_only_running_until_it_has_answered() {
     pair.expect("running, failover untested", "");
 
     let started_at = pair.start_of_web().unwrap().at_s;
-    pair.daemon.observed.bulletin.down_since.insert("web".into(), started_at - 20);
+    pair.daemon.observed.recorded.down.insert("web".into(), started_at - 20);
     let states = [1, 60].map(|age| {
         let assessment = Assessment::new(&pair.cib, Some(&pair.daemon), started_at + age);
         let web = assessment.services.into_iter().find(|service| service.name == "web").unwrap();
@@ -409,7 +409,7 @@ fn an_avoided_node_is_not_known_to_protect_the_service() {
 fn an_outage_becomes_critical_whatever_its_reason() {
     let mut pair = Pair::new().check_web(Some(Answer::Awaited));
     pair.expect("down", "service-interrupted");
-    pair.daemon.observed.bulletin.down_since.insert("web".into(), now() - LASTING_S);
+    pair.daemon.observed.recorded.down.insert("web".into(), now() - LASTING_S);
     pair.expect("down", "service-down");
 }
 

@@ -84,12 +84,15 @@ struct ClusterEvent {
     /// The operation was ended by its timeout.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     timed_out: bool,
-    /// The resources that were active on a lost node.
+    /// The resources that were active on a lost node, or the services whose state is recorded.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     active: Vec<String>,
     /// Those of `active` that were promoted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     promoted: Vec<String>,
+    /// The members of a term, or the nodes on which services run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    nodes: Vec<String>,
     /// In a report: the node that has recorded it, unless the node that made the report has. `seq` is that node's.
     #[serde(skip_serializing_if = "String::is_empty")]
     recorder: String,
@@ -127,6 +130,7 @@ impl From<Event> for ClusterEvent {
             timed_out,
             active,
             promoted,
+            nodes,
             uptime_ms: _,
             recorder,
         } = event;
@@ -156,6 +160,7 @@ impl From<Event> for ClusterEvent {
             timed_out,
             active,
             promoted,
+            nodes,
             recorder,
         }
     }

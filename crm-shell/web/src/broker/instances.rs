@@ -43,7 +43,9 @@ pub struct Reading {
 pub fn read(access: &mut dyn Access, known: Option<&str>) -> Result<Reading> {
     let daemon = Daemon::ask(access).ok_or_else(|| Refusal::internal("there is no daemon"))?;
     let state = daemon.reply.as_ref().map_err(Refusal::internal)?;
-    let impaired = daemon.impairments().into_keys().filter(|(_, node)| *node == state.local_node);
+    let impaired = crm_client::service::impairments(&daemon.troubles())
+        .into_keys()
+        .filter(|(_, node)| *node == state.local_node);
     let impaired: BTreeSet<String> = impaired.map(|(id, _)| id).collect();
     let version =
         format!("{} {} {:?} {impaired:?}", state.incarnation, state.ring_seq, state.version);

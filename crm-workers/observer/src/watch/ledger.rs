@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use crm_client::service::Bulletin;
 use serde::{Deserialize, Serialize};
 
-use super::states::States;
+use super::degradations::Degradations;
 use crate::alarms::Alarms;
 use crate::notify::Outbox;
 
@@ -23,8 +23,9 @@ use crate::notify::Outbox;
 pub struct Ledger {
     /// The part that clients read.
     pub bulletin: Bulletin,
-    /// The outages and other states of the services that are being followed.
-    pub states: States,
+    /// The warnings of agents that are being followed.
+    #[serde(rename = "states")]
+    pub degradations: Degradations,
     /// None while there is no recipient.
     pub alarms: Option<Alarms>,
     /// The notifications that have yet to be delivered.

@@ -1,38 +1,38 @@
 //! The *watch*: the part of the observer that runs on the coordinator (DC), or on a deputy if the coordinator cannot.
 //!
-//! Each run renews the prediction and the record of where each primitive was active, records lasting states of the
-//! services in the event history, and sends notifications. What it has to remember is in the [`Ledger`], of which every
+//! Each run renews the prediction and the record of where each primitive was active, records lasting warnings
+//! of agents in the event history, and sends notifications. What it has to remember is in the [`Ledger`], of which every
 //! member has a copy.
 //!
 //! A *run* is one short-lived process, which the daemon starts with an [`Order`] after events and every 30 s. The
 //! daemon stores the ledger and the events of its [`Output`]. See docs/design/observer.md.
 //!
 //! - The *prediction*, or forecast, is what the loss of each node would do to the services.
-//! - A *state* is an outage, an agent's warning or an unmonitored period; see [`states`].
 //! - An *alarm* is a problem of which the *recipients* in the CIB are notified when it begins and ends; see [`Alarms`].
 //! - The *bulletin* is the part of the ledger that clients read.
 //! - The [`Survey`] caches the problems that only a query of all members finds.
 //! - Each version of the ledger has a *serial number*, and the members keep the version with the highest one.
 
+mod degradations;
 mod ledger;
 mod legacy;
-mod states;
 mod survey;
 
 use std::time::Duration;
 
+use crm_api::event::Code;
 use crm_api::observation::{Order, Output};
-use crm_api::proto::{Event, EventQuery, StateReply};
+use crm_api::proto::{Event, EventQuery};
 use crm_client::access::Access;
 use crm_client::incident::{self, Analysis};
 use crm_client::notifications;
 use crm_client::problems::{Assessment, Daemon};
-use crm_client::service::{Runs, Service};
+use crm_client::service::Runs;
 use crm_core::cib::{Element, upgrade};
 use crm_core::redact::{self, Concealer};
 
+use self::degradations::Changes;
 use self::ledger::Ledger;
-use self::states::{Changes, Situation};
 use self::survey::Survey;
 use crate::alarms::{Alarms, News, View};
 use crate::notify::Message;
@@ -73,9 +73,8 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
         Assessment::new(&cib, Some(&daemon), now).with_protection(Some(&daemon), budget);
 
     let recipients = notifications::recipients(&cib);
-    let has_outage = assessment.services.iter().any(Service::has_outage);
-    // The history is analyzed only if this run needs it: to date an outage, to notify of incidents, or to end a state.
-    let needs_history = has_outage || !recipients.is_empty() || has_recorded_states(access)?;
+    // The history is analyzed only if this run needs it: to notify of incidents, or to end a degradation.
+    let needs_history = !recipients.is_empty() || has_recent_degradation(access)?;
     let analysis =
         if needs_history { incident::read(&mut history()?, access)? } else { Analysis::default() };
 
@@ -94,7 +93,13 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
             ledger.bulletin.runs.forget_before(node, to_millis(installed_at));
         }
     }
-    let changes = update_states(&mut ledger, &assessment, &daemon_state, &analysis, now);
+
+    // A minority does not know what the other nodes run, so it records nothing.
+    let Assessment { problems, services, .. } = &assessment;
+    let changes = match daemon_state.quorate {
+        true => ledger.degradations.update(problems, services, analysis.open_states(), now),
+        false => Changes::default(),
+    };
 
     // The cache is empty in the first run.
     let mut survey: Survey = serde_json::from_str(&order.cache).unwrap_or_default();
@@ -168,28 +173,6 @@ fn update_alarms(ledger: &mut Ledger, view: &View, stored_json: &[u8]) -> News {
     alarms.update(view)
 }
 
-/// Updates the states of the services in the ledger, and publishes their times in its bulletin.
-fn update_states(
-    ledger: &mut Ledger,
-    assessment: &Assessment,
-    daemon_state: &StateReply,
-    analysis: &Analysis,
-    now: i64,
-) -> Changes {
-    let situation = Situation {
-        services: &assessment.services,
-        problems: &assessment.problems,
-        is_idle: assessment.is_idle(daemon_state),
-        is_quorate: daemon_state.quorate,
-        now,
-    };
-
-    let changes = ledger.states.update(&situation, analysis.open_states());
-    ledger.states.date_outages(&analysis.down_since());
-    ledger.states.publish(&mut ledger.bulletin);
-    changes
-}
-
 fn to_millis(seconds: i64) -> u64 {
     seconds.unsigned_abs().saturating_mul(1000)
 }
@@ -231,13 +214,14 @@ fn recent_operations(access: &mut dyn Access) -> Result<Vec<Event>> {
     Ok(access.events(&query)?)
 }
 
-/// Whether the recent history has an event about the state of a service, which may have to be ended.
-fn has_recorded_states(access: &mut dyn Access) -> Result<bool> {
+/// Whether the recent history has the beginning of a degradation, which may have to be ended.
+fn has_recent_degradation(access: &mut dyn Access) -> Result<bool> {
     let query = EventQuery {
         kinds: vec!["service".into()],
-        limit: 1,
+        limit: RECENT_EVENTS,
         recent_only: true,
         ..EventQuery::default()
     };
-    Ok(!access.events(&query)?.is_empty())
+    let events = access.events(&query)?;
+    Ok(events.iter().any(|event| event.code() == Some(Code::ServiceDegraded)))
 }

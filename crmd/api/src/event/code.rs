@@ -131,15 +131,21 @@ codes! {
     Condition = "condition", "condition", false;
     /// It no longer reports that condition.
     ConditionEnded = "condition-ended", "condition", false;
-    /// The service `resource` has been down for `duration_ms`, for `reason`, and nothing is under way that would bring it back.
-    /// `action` names this state, as it does in the next three codes.
-    ServiceDown = "service-down", "service", true;
-    /// A condition of `resource` on `node`, with the text `reason`, has lasted for `duration_ms`.
+    /// The coordinator `node` begins a term of its record of the services, with the members in `nodes`. `action` is
+    /// [`QUORATE`](crate::proto::Event::QUORATE) if they have quorum. That was so `interval_ms` before this event.
+    TermBegun = "term-begun", "record", false;
+    /// The coordinator `node` has found the services in `active` in the new state `action`, on `nodes`. It saw that
+    /// `interval_ms` before this event. An outage or a lack of observation has lasted for `duration_ms`.
+    ServiceState = "service-state", "service", false;
+    /// The same at the beginning of a term, for services whose state has not changed.
+    ServiceRestated = "service-restated", "record", false;
+    /// A condition of `resource` on `node`, with the text `reason`, has lasted for `duration_ms`. `action` names this state.
     ServiceDegraded = "service-degraded", "service", true;
-    /// Some services have not been monitored for `duration_ms`.
-    Unmonitored = "unmonitored", "service", false;
-    /// The state that `action` names has ended. It has a `resource` only if that service was down, and has been disabled or
-    /// deleted instead of repaired. Such an end need not follow a `service-down`.
+    /// Up to release 0.5: the service `resource` has been down for `duration_ms`, for `reason`, and nothing is under way
+    /// that would bring it back. `action` names this state.
+    ServiceDown = "service-down", "service", true;
+    /// The state that `action` names has ended. Up to release 0.5, it has a `resource` if that service was down, and has
+    /// been disabled or deleted instead of repaired.
     StateEnded = "state-ended", "service", false;
 }
 

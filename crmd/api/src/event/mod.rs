@@ -62,6 +62,9 @@ impl Event {
     /// The action of a membership event for a node that was removed from the node list.
     pub const REMOVED: &str = "removed";
 
+    /// The action of a term whose members have quorum.
+    pub const QUORATE: &str = "quorate";
+
     /// The action of a commit that a resource agent has made, and no administrator.
     pub const RECORDED: &str = "recorded";
 }

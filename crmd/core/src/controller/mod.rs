@@ -350,6 +350,11 @@ impl Controller {
         self.context.membership.coordinator()
     }
 
+    /// The name of the coordinator; empty if there is none.
+    pub fn coordinator_name(&self) -> String {
+        self.coordinator().map(|node| self.context.name_of(node)).unwrap_or_default()
+    }
+
     /// The quorum settings with which this daemon starts its ring.
     pub fn initial_quorum(&self) -> QuorumConfig {
         self.context.initial_quorum()

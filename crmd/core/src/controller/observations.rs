@@ -70,7 +70,7 @@ impl Observations {
     pub(super) fn reply(&self, cx: &Context) -> ObservationReply {
         let reports = self.reports.iter().map(|(node, report)| (cx.name_of(*node), report.clone()));
         let (ledger_serial, ledger) = self.ledger.clone();
-        ObservationReply { reports: reports.collect(), ledger, ledger_serial }
+        ObservationReply { reports: reports.collect(), ledger, ledger_serial, ..Default::default() }
     }
 
     pub(super) fn publish(&mut self, local: NodeId, own: Observation, out: &mut Outbox) {

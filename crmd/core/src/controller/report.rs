@@ -38,7 +38,7 @@ impl Controller {
         let mut state = StateReply {
             cluster_name: cx.settings().cluster_name.clone(),
             local_node: cx.local_name(),
-            dc: self.coordinator().map(|dc| cx.name_of(dc)).unwrap_or_default(),
+            dc: self.coordinator_name(),
             quorate: cx.view().is_some_and(|view| view.quorate),
             members: cx.nodes().iter().map(member).collect(),
             dc_controller: if cx.is_coordinator() { controller.clone() } else { String::new() },

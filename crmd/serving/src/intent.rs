@@ -13,46 +13,50 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
-use crm_core::model::status::history::base;
 use crm_core::scheduler::Plan;
-use crm_core::scheduler::model::{Location, NodeIx, Role, RscIx, View as _};
+use crm_core::scheduler::model::{
+    Cause, Cluster, Location, NodeIx, Resource, Role, RscIx, View as _,
+};
 
-use crate::describe::configured_role;
-use crate::problems::{Assessment, Code, Problem};
-use crate::service::dependencies::{self, Dependency};
+use crate::dependencies::{self, Dependency};
+use crate::judge::{is_enabled, is_promotable};
 
 /// The first cause for each primitive, as a clause, by its ID.
 type Causes = BTreeMap<String, String>;
 
 /// The role that a primitive needs, or is kept from.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum NeededRole {
+pub enum NeededRole {
+    /// It has to run.
     Started,
+    /// It has to be promoted.
     Promoted,
 }
 
 impl NeededRole {
-    pub(super) fn promoted_if(is_promoted: bool) -> NeededRole {
+    /// The promoted role, or else the started one.
+    pub fn promoted_if(is_promoted: bool) -> NeededRole {
         if is_promoted { NeededRole::Promoted } else { NeededRole::Started }
     }
 }
 
 /// The primitives that are not meant to run or to be promoted, with the causes.
 #[derive(Default)]
-pub(super) struct Intent {
+pub struct Intent {
     stopped: Causes,
     /// These may run, but are not meant to be promoted.
     unpromoted: Causes,
+    /// The top-level resources that wait for a ticket.
+    awaiting_ticket: BTreeSet<RscIx>,
 }
 
 impl Intent {
-    /// Finds the direct causes, and passes them on to all dependents. `problems` must include those of the resources.
-    pub(super) fn read(assessment: &Assessment, problems: &[Problem]) -> Intent {
-        let plan = &assessment.schedule.plan;
+    /// Finds the direct causes, and passes them on to all dependents. `plan` must have the record of its scores.
+    pub fn read(cib: &Element, cluster: &Cluster, plan: &Plan) -> Intent {
         let mut intent = Intent::default();
         intent.add_disabled(plan);
-        intent.add_tickets(plan, problems);
-        intent.add_time_rules(plan, &LocationRules::read(&assessment.cib));
+        intent.add_tickets(cib, cluster, plan);
+        intent.add_time_rules(plan, &LocationRules::read(cib));
 
         if !intent.stopped.is_empty() || !intent.unpromoted.is_empty() {
             let dependencies = dependencies::all(&plan.constraints);
@@ -63,40 +67,20 @@ impl Intent {
     }
 
     /// Why a primitive is not meant to reach `role`.
-    pub(super) fn cause(&self, id: &str, role: NeededRole) -> Option<&String> {
+    pub fn cause(&self, id: &str, role: NeededRole) -> Option<&String> {
         match role {
             NeededRole::Started => self.stopped.get(id),
             NeededRole::Promoted => self.stopped.get(id).or(self.unpromoted.get(id)),
         }
     }
 
-    /// Replaces the critical problem of each resource that is stopped on purpose with a notice.
-    pub(super) fn downgrade_problems(&self, plan: &Plan, problems: &mut [Problem]) {
-        for problem in problems {
-            let Some(name) = problem.subject.clone() else { continue };
-
-            let (state, cause) = match problem.code {
-                Code::ResourceStopped => {
-                    ("does not run", self.cause(base(&name), NeededRole::Started))
-                }
-                Code::ResourceNotPromoted => {
-                    let cause = plan
-                        .resource(&name)
-                        .and_then(|rsc| self.cause_within(plan, rsc, NeededRole::Promoted));
-                    ("is not promoted", cause)
-                }
-                _ => continue,
-            };
-            if let Some(cause) = cause {
-                let text = format!("{name} {state}, because {cause}");
-                let steps = [crate::problems::steps::why(&name)];
-                *problem = Problem::new(Code::ResourceStoppedOnPurpose, &name, text, steps);
-            }
-        }
+    /// Whether a top-level resource, or a member of it, waits for a ticket.
+    pub fn awaits_ticket(&self, top: RscIx) -> bool {
+        self.awaiting_ticket.contains(&top)
     }
 
     /// The first cause that applies to any primitive in a resource.
-    fn cause_within(&self, plan: &Plan, rsc: RscIx, role: NeededRole) -> Option<&String> {
+    pub fn cause_within(&self, plan: &Plan, rsc: RscIx, role: NeededRole) -> Option<&String> {
         plan.leaves(rsc).into_iter().find_map(|leaf| self.cause(&plan[leaf].xml_id, role))
     }
 
@@ -123,7 +107,7 @@ impl Intent {
             }
 
             let id = &plan[rsc].xml_id;
-            match configured_role(&plan[rsc]) {
+            match target_role(&plan[rsc]) {
                 Some(Role::Stopped) => {
                     self.add(plan, rsc, NeededRole::Started, &format!("{id} is disabled"));
                 }
@@ -135,16 +119,40 @@ impl Intent {
         }
     }
 
-    /// Adds the resources that wait for a ticket: a primitive in order to start, and any other to be promoted.
-    fn add_tickets(&mut self, plan: &Plan, problems: &[Problem]) {
-        let waiting = problems.iter().filter(|problem| problem.code == Code::ResourceAwaitsTicket);
+    /// Adds the resources that wait for a ticket, in order to start or to be promoted.
+    fn add_tickets(&mut self, cib: &Element, cluster: &Cluster, plan: &Plan) {
+        let gated = awaiting_tickets(cib, cluster);
+        if gated.is_empty() {
+            return;
+        }
 
-        for name in waiting.filter_map(|problem| problem.subject.as_deref()) {
-            let Some(rsc) = plan.all_resources().find(|&rsc| *plan[rsc].xml_id == *name) else {
-                continue;
+        for &top in &cluster.top {
+            let leaves = cluster.leaves(top);
+            let is_wanted = |leaf: &RscIx| is_enabled(cluster, *leaf) && cluster[*leaf].managed;
+            let is_excluded = |leaf: &RscIx| {
+                let owners = std::iter::successors(Some(*leaf), |&rsc| cluster[rsc].parent);
+                let mut steps = owners.flat_map(|rsc| plan[rsc].allowed.contributions());
+                let is_inactive = cluster[*leaf].active_on.is_empty();
+                is_inactive
+                    && plan[*leaf].assigned.is_none()
+                    && steps.any(|step| matches!(step.cause, Cause::Ticket(_)))
             };
-            let role = NeededRole::promoted_if(!plan[rsc].is_primitive());
-            self.add(plan, rsc, role, &format!("{name} waits for its ticket"));
+            let lacks_promotion = |leaf: &RscIx| {
+                is_promotable(cluster, *leaf) && cluster[*leaf].role != Role::Promoted
+            };
+
+            let mut waiting: Vec<(RscIx, NeededRole)> = Vec::new();
+            for leaf in leaves.iter().filter(|leaf| is_wanted(leaf) && is_excluded(leaf)) {
+                waiting.push((*leaf, NeededRole::Started));
+            }
+            if gated.contains(&*cluster[top].xml_id) && leaves.iter().all(lacks_promotion) {
+                waiting.push((top, NeededRole::Promoted));
+            }
+
+            for (rsc, role) in waiting {
+                self.add(plan, rsc, role, &format!("{} waits for its ticket", plan[rsc].xml_id));
+                self.awaiting_ticket.insert(top);
+            }
         }
     }
 
@@ -193,6 +201,27 @@ impl Intent {
 
         has_grown
     }
+}
+
+/// The role that the configuration asks for.
+pub(crate) fn target_role(resource: &Resource) -> Option<Role> {
+    resource.meta.get("target-role").and_then(Role::parse)
+}
+
+/// The IDs of the resources that a constraint ties to a ticket which this site does not hold.
+fn awaiting_tickets<'a>(cib: &'a Element, cluster: &Cluster) -> BTreeSet<&'a str> {
+    let is_held = |id: &str| {
+        cluster.tickets.iter().any(|ticket| *ticket.id == *id && ticket.granted && !ticket.standby)
+    };
+    let sections = cib.at(&["configuration", "constraints"]).into_iter();
+    let constraints = sections.flat_map(|section| section.children_named("rsc_ticket"));
+
+    let mut ids = BTreeSet::new();
+    for constraint in constraints.filter(|own| !own.attr("ticket").is_some_and(is_held)) {
+        let listed = constraint.descendants().filter(|element| element.name() == "resource_ref");
+        ids.extend(listed.filter_map(Element::id).chain(constraint.attr("rsc")));
+    }
+    ids
 }
 
 /// Whether a location currently keeps its resource off any node.
@@ -271,6 +300,3 @@ fn may_read_changing_attribute(rule: &Element) -> bool {
             || element.attr("id-ref").is_some()
     })
 }
-
-#[cfg(test)]
-mod tests;

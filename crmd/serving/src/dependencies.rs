@@ -12,7 +12,8 @@ use crm_core::scheduler::{Constraints, Plan};
 
 /// One side of a dependency: a resource in a role.
 #[derive(Clone, Copy)]
-pub(crate) struct Side {
+pub struct Side {
+    /// The resource.
     pub resource: RscIx,
     /// The constraint is about the promoted role. If false, the resource only has to be started.
     pub is_promoted: bool,
@@ -39,14 +40,16 @@ impl Side {
 }
 
 /// One mandatory constraint: `dependent` cannot run without `primary`.
-pub(crate) struct Dependency {
+pub struct Dependency {
+    /// The side that needs the other.
     pub dependent: Side,
+    /// The side that is needed.
     pub primary: Side,
 }
 
 /// The dependencies of all mandatory colocations and orders. A resource set of which any one member suffices is not a
 /// dependency.
-pub(crate) fn all(constraints: &Constraints) -> Vec<Dependency> {
+pub fn all(constraints: &Constraints) -> Vec<Dependency> {
     let mut dependencies = Vec::new();
 
     for colocation in constraints.colocations.iter() {
@@ -76,7 +79,7 @@ pub(crate) fn all(constraints: &Constraints) -> Vec<Dependency> {
 /// of dependencies.
 ///
 /// A clone that is not promotable, such as a shared file system, does not join its dependents into one stack.
-pub(crate) fn stacks(plan: &Plan) -> BTreeMap<String, String> {
+pub fn stacks(plan: &Plan) -> BTreeMap<String, String> {
     let mut primaries: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for dependency in all(&plan.constraints) {
         let dependent = &plan[plan.top_of(dependency.dependent.resource)];

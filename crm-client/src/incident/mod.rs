@@ -46,6 +46,7 @@ pub use types::{
     Availability, Bounds, Cause, Class, Incident, Loss, Outage, OutageKind, Period, PeriodState,
     Phases, Placement, ServiceAvailability, ServicePeriods, Step,
 };
+pub use words::total_impact;
 
 use self::downtime::{Coverage, Downtime, ServiceHistory, Timelines};
 use crate::error::{Reason, Result};

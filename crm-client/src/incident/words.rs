@@ -1,5 +1,7 @@
 //! Causes, effects and times in words.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use super::types::{Cause, Loss, Outage, OutageKind};
@@ -92,8 +94,30 @@ pub fn effect(names: &str, is_plural: bool, outage: &Outage) -> String {
     }
 }
 
-/// The effect of all outages of an incident, which are ordered by their importance.
-pub fn impact(cause: &Cause, outages: &[Outage]) -> String {
+/// The effect of the outages of several incidents, whose lengths are added up for each service. None without any.
+pub fn total_impact<'a>(outages: impl IntoIterator<Item = &'a Outage>) -> Option<String> {
+    let mut by_service: BTreeMap<(OutageKind, &str), Vec<&Outage>> = BTreeMap::new();
+    for outage in outages {
+        by_service.entry((outage.kind, &outage.service)).or_default().push(outage);
+    }
+
+    let mut sums = Vec::new();
+    for own in by_service.values() {
+        let last = own.iter().max_by_key(|outage| outage.began.earliest_ms)?;
+        let at_least_ms = own.iter().fold(0, |sum, outage| outage.at_least_ms.saturating_add(sum));
+        let at_most_ms = own.iter().fold(0, |sum, outage| outage.at_most_ms.saturating_add(sum));
+        sums.push(Outage { at_least_ms, at_most_ms, ..(*last).clone() });
+    }
+    sums.sort_by_key(|sum| (sum.kind, sum.ended.is_some(), Reverse(sum.at_most_ms)));
+
+    Some(match by_service.values().map(Vec::len).max()? {
+        1 => effects(&sums),
+        count => format!("{}, in {count} outages", effects(&sums)),
+    })
+}
+
+/// The effect of some outages, which are ordered by their importance.
+fn effects(outages: &[Outage]) -> String {
     let is_alike =
         |a: &Outage, b: &Outage| (a.kind, a.ended.is_some()) == (b.kind, b.ended.is_some());
     let groups = outages.chunk_by(is_alike).filter_map(|group| {
@@ -111,9 +135,13 @@ pub fn impact(cause: &Cause, outages: &[Outage]) -> String {
             false => text,
         })
     });
-    let text = groups.collect::<Vec<_>>().join("; ");
+    groups.collect::<Vec<_>>().join("; ")
+}
+
+/// The effect of an incident.
+pub fn impact(cause: &Cause, outages: &[Outage]) -> String {
     match cause {
-        _ if !text.is_empty() => text,
+        _ if !outages.is_empty() => effects(outages),
         Cause::NodeLost { how, .. } | Cause::Silence { how, .. }
             if matches!(how, Loss::CutOff | Loss::Partitioned) =>
         {

@@ -1,19 +1,21 @@
 //! Which problems are consequences of others.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use crm_core::explain::{self, Origin};
 use crm_core::model::properties::name;
+use crm_core::model::status::history::base;
 use crm_core::scheduler::model::{Cause as Step, NodeIx, RscIx, Task, View as _};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::code::MEMBERSHIP;
 use super::resources::failed_resource;
-use super::{Assessment, Code, Problem};
+use super::{Assessment, Code, Problem, Scope, Severity};
 use crate::describe::{failed_operations, printable_id};
 
-/// Names the first problem in the same list that has this code and subject.
+/// Names the first problem in the same list that has this code and subject, and no cause itself.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[schemars(rename = "ProblemCause")]
 pub struct Cause {
@@ -35,22 +37,22 @@ impl Cause {
     }
 }
 
+/// What keeps every service from failing over.
+const HINDRANCES: [Code; 6] = [
+    Code::DiskFailed,
+    Code::NoFenceDevice,
+    Code::NodeNotFenceable,
+    Code::FenceDeviceStopped,
+    Code::Watchdog,
+    Code::QuorumDevice,
+];
+
 /// Sets the cause of each consequence to the problem at the beginning of its chain.
 pub(super) fn link(it: &Assessment, all: &mut [Problem]) {
-    let is_root = |problem: &Problem| {
-        MEMBERSHIP.contains(&problem.code)
-            || matches!(
-                problem.code,
-                Code::NoQuorum
-                    | Code::NoFenceDevice
-                    | Code::OperationFailed
-                    | Code::ProbeFailed
-                    | Code::AllNodesStandby
-            )
-    };
-    if !all.iter().any(is_root) {
+    if all.iter().all(|problem| problem.severity == Severity::Notice) {
         return;
     }
+
     let search = Search::new(it, all);
     let direct: Vec<Option<usize>> = all.iter().map(|problem| search.direct(problem)).collect();
     for at in 0..all.len() {
@@ -68,18 +70,25 @@ struct Search<'a> {
     positions: BTreeMap<(Code, Option<&'a str>), usize>,
     /// The primitives of each resource, with all their instances.
     leaves: BTreeMap<&'a str, Vec<RscIx>>,
+    /// See [`Assessment::stacks`].
+    stacks: OnceCell<BTreeMap<String, String>>,
 }
 
 impl<'a> Search<'a> {
     fn new(it: &'a Assessment, all: &'a [Problem]) -> Search<'a> {
-        let keys = all.iter().map(|problem| (problem.code, problem.subject.as_deref()));
-        let positions = keys.enumerate().rev().map(|(at, key)| (key, at)).collect();
+        let mut positions = BTreeMap::new();
+        let (roots, consequences): (Vec<_>, Vec<_>) =
+            all.iter().enumerate().partition(|(_, problem)| problem.cause.is_none());
+        for (at, problem) in roots.into_iter().chain(consequences) {
+            positions.entry((problem.code, problem.subject.as_deref())).or_insert(at);
+        }
+
         let mut leaves: BTreeMap<&str, Vec<RscIx>> = BTreeMap::new();
         for rsc in it.cluster.all_resources() {
             let name = printable_id(&it.cluster[rsc]);
             leaves.entry(name).or_default().extend(it.cluster.leaves(rsc));
         }
-        Search { it, all, positions, leaves }
+        Search { it, all, positions, leaves, stacks: OnceCell::new() }
     }
 
     fn find(&self, codes: &[Code], subject: Option<&str>) -> Option<usize> {
@@ -107,6 +116,8 @@ impl<'a> Search<'a> {
         let subject = problem.subject.as_deref()?;
         match problem.code {
             Code::OperationFailed => self.behind_failed_start(problem),
+            Code::ProtectionLost => self.behind_exposure(subject),
+            Code::ConditionWarning if problem.misses_peer() => self.behind_missed_peer(subject),
             Code::ResourceMultipleActive => self.unclean_host(self.leaves.get(subject)?),
             Code::NodeOffline | Code::NodeUnclean => {
                 self.behind_node(self.it.cluster.node_named(subject)?)
@@ -133,6 +144,38 @@ impl<'a> Search<'a> {
 
         let disk = self.all.iter().position(|problem| problem.code == Code::DiskFailed);
         disk.or_else(|| members.find_map(|&node| self.of_node(node)))
+    }
+
+    /// An absent node, a fault in the service's stack, something that hinders every failover, or a failure that has
+    /// banned the service from a node.
+    fn behind_exposure(&self, service: &str) -> Option<usize> {
+        let stacks = self.stacks.get_or_init(|| self.it.stacks());
+        let stack_of = |id: &str| {
+            let cluster = &*self.it.cluster;
+            let name = &*cluster[cluster.top_of(*self.leaves.get(id)?.first()?)].xml_id;
+            Some(stacks.get(name).map_or(name, String::as_str))
+        };
+        let is_own = |problem: &Problem| {
+            problem.scope == Scope::Resource
+                && problem.severity > Severity::Notice
+                && problem.code != Code::ProtectionLost
+                && problem.subject.as_deref().and_then(stack_of) == stack_of(service)
+        };
+
+        let first = |is_cause: &dyn Fn(&Problem) -> bool| self.all.iter().position(is_cause);
+        first(&|problem| problem.code.is_about_membership())
+            .or_else(|| first(&|problem| is_own(problem) && problem.code != Code::OperationFailed))
+            .or_else(|| first(&|problem| HINDRANCES.contains(&problem.code)))
+            .or_else(|| first(&is_own))
+    }
+
+    /// An instance that misses its peer does not know why. That peer's own report has the reason.
+    fn behind_missed_peer(&self, resource: &str) -> Option<usize> {
+        self.all.iter().position(|other| {
+            let is_same_resource = other.subject.as_deref().map(base) == Some(base(resource));
+            let is_reason = other.condition.is_some() && other.severity > Severity::Notice;
+            is_same_resource && is_reason && !other.misses_peer()
+        })
     }
 
     /// The readiness check that has failed for the same resource on the same node.

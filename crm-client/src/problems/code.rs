@@ -125,6 +125,10 @@ codes! {
         "Because of a failure, the service would not survive the loss of a node.";
     NodeNotReady "node-not-ready" Warning Resource
         "A node that may have to start the resource lacks a program, file, user, interface, secret or disk for that.";
+    CertificateExpired "certificate-expired" Warning Resource
+        "A certificate in the configuration of nginx, Apache or HAProxy has expired, and no node has a valid one.";
+    CertificateExpiring "certificate-expiring" Warning Resource
+        "Such a certificate is in the last tenth of its validity on a node.";
     ResourceLeftStopped "resource-left-stopped" Warning Resource
         "The resource is enabled and does not run, and is not started because of is-managed=false, or because of a maintenance that began after it had run.";
     ResourceProbing "resource-probing" Warning Resource
@@ -205,6 +209,8 @@ codes! {
         "The daemon did not report its state, so other problems may be missing from the list.";
     CommandUnfinished "command-unfinished" Warning Cluster
         "A `cluster roll` or `node rename` is still running, or was interrupted.";
+    MaintenanceOverdue "maintenance-overdue" Warning Cluster
+        "The cluster, a node or a resource has been in maintenance for more than a day.";
     DaemonWarning "daemon-warning" Warning Cluster
         "Any other problem that a daemon reports, such as a peer with a wrong key.";
     FencingDisabled "fencing-disabled" Notice Cluster
@@ -221,8 +227,6 @@ codes! {
         "It is not known whether a service would survive the loss of a node: a check has no result, a monitor is missing, or the latest change has not been simulated yet.";
     ServiceFilesDiffer "service-files-differ" Notice Resource
         "A configuration file or the version of the resource's program differs between the nodes.";
-    CertificateExpired "certificate-expired" Notice Resource
-        "A certificate in the configuration of nginx or Apache has expired, and no node has a valid one.";
     AllResourcesStopped "all-resources-stopped" Notice Cluster
         "The property stop-all-resources is set.";
     AllNodesStandby "all-nodes-standby" Notice Cluster

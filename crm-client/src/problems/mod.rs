@@ -33,6 +33,7 @@ mod failover;
 mod fencing;
 mod forecast;
 mod holds;
+pub mod maintenance;
 mod nodes;
 mod order;
 mod outdated;
@@ -65,11 +66,11 @@ use crm_core::model::marks;
 use crm_core::model::status;
 use crm_core::model::status::planning;
 use crm_core::rules::Moment;
-use crm_core::scalar::condition::ANSWER_AWAITED;
+use crm_core::scalar::condition::{ANSWER_AWAITED, PEER_UNREACHABLE};
 use crm_core::scalar::step::{self, Step};
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
-use crm_serving::dependencies;
+use crm_serving::{Intent, dependencies};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -199,7 +200,12 @@ impl Problem {
     /// The problem that [`cause`](Problem::cause) names.
     pub fn cause_among<'a>(&self, problems: &'a [Problem]) -> Option<&'a Problem> {
         let cause = self.cause.as_ref()?;
-        problems.iter().find(|problem| Cause::of(problem) == *cause)
+        problems.iter().find(|problem| cause.names(problem) && problem.cause.is_none())
+    }
+
+    /// Whether it is the report of an instance that cannot reach another one.
+    pub fn misses_peer(&self) -> bool {
+        self.condition.as_ref().is_some_and(|condition| condition.code == PEER_UNREACHABLE)
     }
 
     /// Whether a user may read its [public text](Problem::public_text) and its steps.
@@ -269,6 +275,8 @@ pub struct Assessment {
     /// The cluster [manages nothing](self#when-the-cluster-manages-nothing), so maintenance mode and fencing are
     /// overridden in `cluster` and `schedule`.
     manages_nothing: bool,
+    /// What is not meant to run.
+    intent: Intent,
     /// The cached result of [`Assessment::stuck`].
     stuck: OnceLock<BTreeSet<String>>,
     /// What the access control lists let the user see.
@@ -299,6 +307,7 @@ impl Assessment {
         };
 
         let mut assessment = Assessment {
+            intent: Intent::read(&cib, &cluster, &schedule.plan),
             cib,
             cluster,
             schedule,
@@ -313,9 +322,15 @@ impl Assessment {
             filter: Filter::Open,
         };
 
-        // Each step reads the problems that the earlier ones have found.
+        assessment.services = serving::all(&assessment, daemon, now);
+        if let Some(daemon) = daemon {
+            let Assessment { cluster, schedule, .. } = &assessment;
+            assessment.replicated =
+                replicas::all(cluster, &schedule.plan, &daemon.observed, &daemon.troubles());
+        }
+
+        // A check may read the problems that the earlier ones have found.
         let mut problems = assessment.check_cluster(daemon, now);
-        assessment.derive_services_and_excuse_stops(daemon, now, &mut problems);
 
         // These checks need the present time and the members' reports. A file may have been recorded at any time.
         if let Some(daemon) = daemon {
@@ -357,24 +372,6 @@ impl Assessment {
         problems
     }
 
-    /// Fills in `replicated` and `services`. In `problems`, it replaces the critical problem of each resource that is
-    /// stopped on purpose with a notice.
-    fn derive_services_and_excuse_stops(
-        &mut self,
-        daemon: Option<&Daemon>,
-        now: i64,
-        problems: &mut [Problem],
-    ) {
-        if let Some(daemon) = daemon {
-            let plan = &self.schedule.plan;
-            self.replicated =
-                replicas::all(&self.cluster, plan, &daemon.observed, &daemon.troubles());
-        }
-
-        // This is the step that changes `problems`.
-        self.services = serving::all(self, daemon, now, problems);
-    }
-
     /// Adds the problems that only apply to a running cluster.
     fn check_live_cluster(&self, daemon: &Daemon, now: i64, problems: &mut Vec<Problem>) {
         problems.extend(outdated::check(self));
@@ -382,6 +379,7 @@ impl Assessment {
         problems.extend(units::reported_strays(self, &daemon.observed));
         problems.extend(settings::unused_witness(daemon));
         problems.extend(readiness::check(self, &daemon.observed, problems));
+        problems.extend(maintenance::overdue(self, &daemon.observed, now, problems));
         problems.extend(services::outages(self, now, problems));
     }
 

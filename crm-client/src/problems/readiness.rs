@@ -30,6 +30,7 @@ pub(super) fn check(
         defects.into_iter().partition(|defect| defect.check.need == Need::Alert);
     problems.extend(check_alerts(assessment, observed, &alert_defects));
     problems.extend(check_certificates(observed, &defects));
+    problems.extend(check_renewals(observed));
 
     if defects.is_empty() && differences.is_empty() {
         return problems;
@@ -139,6 +140,27 @@ fn check_certificates(observed: &Observed, defects: &[Defect<'_>]) -> Vec<Proble
             let text = format!("{reason}, and {id} uses it");
             let step = Step::manual("renew it on every node, and reload the server");
             problems.push(Problem::new(Code::CertificateExpired, id, text, [step]));
+        }
+    }
+    problems
+}
+
+/// Reports the certificates that are about to expire.
+fn check_renewals(observed: &Observed) -> Vec<Problem> {
+    let mut problems = Vec::new();
+
+    for (node, report) in &observed.reports {
+        for check in report.checks.iter().filter(|check| check.need == Need::Renewal) {
+            let (Outcome::Absent(statement), Some(id)) = (&check.outcome, check.resources.first())
+            else {
+                continue;
+            };
+
+            let text = format!("on {node}, {statement}");
+            let step = Step::manual("renew it on every node, and reload the server");
+            let problem = Problem::new(Code::CertificateExpiring, id, text, [step]);
+            let occurrence = Some(Occurrence { node: node.clone(), statement: statement.clone() });
+            problems.push(Problem { occurrence, ..problem.with_nodes([node]) });
         }
     }
     problems

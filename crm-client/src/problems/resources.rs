@@ -13,6 +13,7 @@ use crm_core::scheduler::model::{
 };
 use crm_core::transition::OpKey;
 use crm_language::vocabulary::boolean;
+use crm_serving::NeededRole;
 
 use super::remote::{awaits_guest, connects_offline_node};
 use super::{Assessment, Code, Daemon, Problem, Severity, steps};
@@ -226,12 +227,19 @@ impl Service<'_> {
         let placed = wanted.iter().copied().find(|&leaf| plan[leaf].assigned.is_some());
         let leaf = placed.unwrap_or(wanted[0]);
         let report = explain::resource(plan, leaf);
+        let on_purpose = it.intent.cause(base(name), NeededRole::Started).map(|cause| {
+            let text = format!("{name} does not run, because {cause}");
+            self.explained(Code::ResourceStoppedOnPurpose, text)
+        });
         let Some(node) = &report.assigned else {
             let owners = std::iter::successors(Some(leaf), |&rsc| cluster[rsc].parent);
             let mut steps = owners.flat_map(|rsc| plan[rsc].allowed.contributions());
             if steps.any(|step| matches!(step.cause, Cause::Ticket(_))) {
                 let text = format!("{name} does not run: this site does not hold its ticket");
                 return self.explained(Code::ResourceAwaitsTicket, text);
+            }
+            if let Some(notice) = on_purpose {
+                return notice;
             }
             let text = format!("{name} does not run: {}", self.obstacles(leaf, &report));
             // Without a failed operation, no other problem advises the cleanup.
@@ -243,7 +251,7 @@ impl Service<'_> {
         };
         if let Some(held) = report.held.first() {
             let text = format!("{name} does not run: it cannot start on {node}: {}", held.text);
-            return self.explained(Code::ResourceStopped, text);
+            return on_purpose.unwrap_or_else(|| self.explained(Code::ResourceStopped, text));
         }
         if it.stuck().contains(&*cluster[leaf].id) {
             let text = format!(
@@ -464,9 +472,13 @@ fn promotion(it: &Assessment, top: RscIx, known: &[Problem]) -> Option<Problem> 
         // The agents' scores can still change the node, as when a failed primary is restarted first.
         let text = format!("{name} has no promoted instance yet: a promotion is planned");
         Problem::new(Code::ResourceStarting, name, text, [steps::watch()])
-    } else if lacks_ticket(it, name) {
+    } else if it.intent.awaits_ticket(top) {
         let text = format!("{name} has no promoted instance: this site does not hold its ticket");
         Problem::new(Code::ResourceAwaitsTicket, name, text, why)
+    } else if let Some(cause) = it.intent.cause_within(&it.schedule.plan, top, NeededRole::Promoted)
+    {
+        let text = format!("{name} is not promoted, because {cause}");
+        Problem::new(Code::ResourceStoppedOnPurpose, name, text, why)
     } else {
         let mut text = format!("{name} has no promoted instance, and none can be promoted");
         let is_own = |id: &str| leaves.iter().any(|&leaf| *cluster[leaf].xml_id == *base(id));
@@ -477,18 +489,6 @@ fn promotion(it: &Assessment, top: RscIx, known: &[Problem]) -> Option<Problem> 
         });
         text.extend(conditions.take(REASONS).map(|problem| format!("; {}", problem.text)));
         Problem::new(Code::ResourceNotPromoted, name, text, why)
-    })
-}
-
-/// Whether a constraint ties a resource to a ticket that this site does not hold.
-fn lacks_ticket(it: &Assessment, name: &str) -> bool {
-    let is_held =
-        |id: &str| it.cluster.tickets.iter().any(|t| *t.id == *id && t.granted && !t.standby);
-    let constraints = it.cib.at(&["configuration", "constraints"]).into_iter();
-    constraints.flat_map(|all| all.children_named("rsc_ticket")).any(|constraint| {
-        let names_it = constraint.attr("rsc") == Some(name)
-            || constraint.descendants().any(|e| e.name() == "resource_ref" && e.id() == Some(name));
-        names_it && !constraint.attr("ticket").is_some_and(is_held)
     })
 }
 

@@ -26,9 +26,8 @@ use crm_core::model::status::history::base;
 use crm_core::scalar::step::Step;
 
 use self::doubts::{Doubt, Persistence};
-use super::code::MEMBERSHIP;
 use super::forecast::forecast;
-use super::{Assessment, Cause, Code, Daemon, NO_SUBJECT, Problem, Scope, Severity, steps};
+use super::{Assessment, Code, Daemon, NO_SUBJECT, Problem, Scope, Severity, causes, steps};
 use crate::describe::{ctime, node_list};
 use crate::service::{LASTING_S, Risk, Service, Serving};
 
@@ -119,8 +118,10 @@ impl Assessment {
             Err(reason) => self.report_missing_prediction(reason),
         }
 
-        self.problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
-        Assessment { forecast, ..self }
+        let mut problems = std::mem::take(&mut self.problems);
+        problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+        causes::link(&self, &mut problems);
+        Assessment { forecast, problems, ..self }
     }
 
     /// Marks the protection of all services that are up as unknown.
@@ -172,13 +173,6 @@ impl Assessment {
 
     /// Marks the exposed services as not protected, and adds a problem for each exposure.
     fn add_risks(&mut self, protection: &Protection) {
-        // If a node is missing, that is taken as the cause of all protection that was lost.
-        let membership_problem = self
-            .problems
-            .iter()
-            .find(|problem| MEMBERSHIP.contains(&problem.code) && problem.cause.is_none())
-            .map(Cause::of);
-
         let mut without_risk: BTreeMap<String, &mut Service> = self
             .services
             .iter_mut()
@@ -208,14 +202,10 @@ impl Assessment {
 
             // A problem has one subject, so the first service stands for all that its text names.
             let Some(&first) = reported.first() else { continue };
+            let related = reported.iter().skip(1).map(ToString::to_string).collect();
             let text = format!("{} would not survive {}", node_list(reported, ", "), risk.text);
-            let problem = if risk.chosen {
-                Problem::new(Code::ServiceUnprotected, first, text, risk.steps)
-            } else {
-                let cause = membership_problem.clone();
-                Problem { cause, ..Problem::new(Code::ProtectionLost, first, text, risk.steps) }
-            };
-            self.problems.push(problem);
+            let code = if risk.chosen { Code::ServiceUnprotected } else { Code::ProtectionLost };
+            self.problems.push(Problem { related, ..Problem::new(code, first, text, risk.steps) });
         }
     }
 

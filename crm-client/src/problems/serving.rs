@@ -4,65 +4,29 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crm_core::checks;
-use crm_core::model::status::history::base;
-use crm_core::scheduler::Plan;
 use crm_core::scheduler::model::{Cluster, RscIx, View as _};
 use crm_lvs::probe::url::usual_scheme;
-use crm_serving::{Facts, Intent, NeededRole, Reason, State};
+use crm_serving::{Facts, Reason, State};
 
-use super::{Assessment, Code, Daemon, Problem};
+use super::{Assessment, Daemon};
 use crate::service::{Evidence, Observed, Service, Serving};
 
 /// The state of every service, without its protection.
-///
-/// `problems` must include those of the resources. For a resource that is stopped on purpose, the critical problem is
-/// replaced with a notice.
-pub(super) fn all(
-    assessment: &Assessment,
-    daemon: Option<&Daemon>,
-    now: i64,
-    problems: &mut [Problem],
-) -> Vec<Service> {
-    let Assessment { cib, cluster, schedule, .. } = assessment;
-    let intent = Intent::read(cib, cluster, &schedule.plan);
-    downgrade_problems(&intent, &schedule.plan, problems);
-
+pub(super) fn all(assessment: &Assessment, daemon: Option<&Daemon>, now: i64) -> Vec<Service> {
+    let Assessment { cib, cluster, schedule, intent, .. } = assessment;
     let nothing_observed = Observed::default();
     let observed = daemon.map_or(&nothing_observed, |daemon| &daemon.observed);
+
     let facts = Facts {
         cib,
         cluster,
         schedule,
-        intent: &intent,
+        intent,
         troubles: &daemon.map(Daemon::troubles).unwrap_or_default(),
         recorded: &observed.recorded,
         now,
     };
     facts.states().into_iter().map(|state| service(state, cluster, observed)).collect()
-}
-
-fn downgrade_problems(intent: &Intent, plan: &Plan, problems: &mut [Problem]) {
-    for problem in problems {
-        let Some(name) = problem.subject.clone() else { continue };
-
-        let (state, cause) = match problem.code {
-            Code::ResourceStopped => {
-                ("does not run", intent.cause(base(&name), NeededRole::Started))
-            }
-            Code::ResourceNotPromoted => {
-                let cause = plan
-                    .resource(&name)
-                    .and_then(|rsc| intent.cause_within(plan, rsc, NeededRole::Promoted));
-                ("is not promoted", cause)
-            }
-            _ => continue,
-        };
-        if let Some(cause) = cause {
-            let text = format!("{name} {state}, because {cause}");
-            let help = format!("'crm why {name}' has the details");
-            *problem = Problem::new(Code::ResourceStoppedOnPurpose, &name, text, help);
-        }
-    }
 }
 
 fn service(state: State, cluster: &Cluster, observed: &Observed) -> Service {

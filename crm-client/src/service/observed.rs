@@ -33,6 +33,8 @@ pub struct Forecast {
 pub struct Bulletin {
     /// The last prediction.
     pub forecast: Option<Forecast>,
+    /// Since when each [maintenance](crate::problems::maintenance::notices) has been seen, in seconds of the epoch.
+    pub maintenance_since: BTreeMap<String, i64>,
     /// When each primitive has last run on each node.
     pub runs: Runs,
     /// Why notifications are waiting, by the ID of their recipient.

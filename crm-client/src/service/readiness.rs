@@ -390,7 +390,7 @@ impl<'a> Readiness<'a> {
         for (node, report) in &self.observed.reports {
             let is_current = report.outdated.is_none();
 
-            for check in &report.checks {
+            for check in report.checks.iter().filter(|check| check.need != Need::Renewal) {
                 let key = (node.as_str(), check.need, check.subject.as_str());
                 let defect_reason = defect_reasons.get(&key).copied();
                 let evidence = self.evidence_of(node, report, check, defect_reason);
@@ -488,7 +488,7 @@ fn describe(need: Need, subject: &str) -> String {
         Need::Interface => format!("the interface for {subject}"),
         Need::Disk => format!("the device {subject}"),
         Need::Test => format!("the test '{subject}'"),
-        Need::Certificate => format!("the expiry date of {subject}"),
+        Need::Certificate | Need::Renewal => format!("the expiry date of {subject}"),
         Need::Directory => format!("the list of the files {subject}"),
         Need::File
         | Need::DataFiles
@@ -536,7 +536,9 @@ impl Defect<'_> {
                 return Step::repair(subject).with_placeholders(&["FILE"]).on(node);
             }
             Need::Import => return Step::repair(subject).on(node),
-            Need::Certificate => format!("install the current certificate on {node}"),
+            Need::Certificate | Need::Renewal => {
+                format!("install the current certificate on {node}")
+            }
             Need::Secret => "set the secret again".into(),
             Need::Test if self.is_private => format!(
                 "run {} on {node}, and correct what it reports",

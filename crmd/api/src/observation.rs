@@ -100,6 +100,8 @@ pub enum Need {
     Import,
     /// That a server's certificate has not expired. The subject is its path.
     Certificate,
+    /// That it is not about to expire. There is a result only if it is, and that does not keep the server from starting.
+    Renewal,
     /// Something that only another release checks.
     #[serde(other)]
     Other,

@@ -1,9 +1,16 @@
-//! The life of one alarm: it waits, opens, is updated, and ends.
+//! The life of one alarm.
+//!
+//! - It is *pending* from its first finding or failure until one of them is due. A failure has a deadline, which later
+//!   ones do not postpone. If everything is right before that, its only message says so.
+//! - It is *open* from its first message. Each new fact that has lasted is an update.
+//! - It is *resolved* when everything has been seen to be right for a while. What is unknown keeps it open.
+//!
+//! An alarm is *repeating* once its fault has occurred [`MAX_OCCURRENCES`] times. It then stays open, and its updates
+//! are limited.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_client::problems::Severity;
-use crm_client::service::Service;
 use serde::{Deserialize, Serialize};
 
 use super::causes::{Cause, Role, Subject};
@@ -22,14 +29,14 @@ const REPAIRED_S: i64 = 3;
 const DEFERRED_S: i64 = 600;
 /// A service that was reported as down is reported as up after this time, unless its alarm is about to end.
 const UP_AGAIN_S: i64 = 5;
-/// The same while others are still down, so that one message can have them all.
-const PARTLY_UP_S: i64 = 15;
+/// The deadline for the loss of a node or an outage. Any other failure has that of a warning.
+const URGENT_S: i64 = 10;
 /// What comes back within this time is a repetition.
 pub const REPETITION_S: i64 = 1800;
-/// An alarm that has ended so often within that time stays open.
-const MAX_ENDS: usize = 3;
-/// The least time between two updates for outages of a service that are over, and the time for which a repetition of
-/// a warning must last to be reported.
+const MAX_OCCURRENCES: usize = 3;
+/// The most occurrences that are remembered.
+const MAX_COUNTED: usize = 1000;
+/// The least time between two updates of a repeating alarm. It does not delay the loss of a node or a lasting outage.
 const UPDATE_PAUSE_S: i64 = 300;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,15 +44,9 @@ pub struct Alarm {
     subject: Subject,
     #[serde(default)]
     episode: Episode,
-    /// When it has ended recently.
+    /// When its fault has begun within the last [`REPETITION_S`].
     #[serde(default)]
-    ends: Vec<i64>,
-    /// When the episodes with those ends had begun, by their ends.
-    #[serde(default)]
-    beginnings: BTreeMap<i64, i64>,
-    /// The last of those was the only message of a repaired failure.
-    #[serde(default)]
-    was_repaired: bool,
+    occurrences: Vec<i64>,
     #[serde(default)]
     last_message: Option<i64>,
     /// The services that any of its messages has concerned.
@@ -73,12 +74,9 @@ struct Episode {
     /// The ID of the latest failure.
     failure: Option<String>,
     is_failure_untold: bool,
-    /// The earlier failures since the last message, which the next one can only count.
-    passed_over: u32,
-    /// It comes and goes, so it ends only after [`REPETITION_S`].
+    /// When the failures since the last message have to be reported.
+    deadline: Option<i64>,
     is_repeating: bool,
-    /// It has been seen to be right since the last finding, and is open only because it repeats.
-    is_resting: bool,
 }
 
 impl Alarm {
@@ -86,9 +84,7 @@ impl Alarm {
         Alarm {
             subject,
             episode: Episode::default(),
-            ends: Vec::new(),
-            beginnings: BTreeMap::new(),
-            was_repaired: false,
+            occurrences: Vec::new(),
             last_message: None,
             told_services: BTreeSet::new(),
             told_operations: BTreeSet::new(),
@@ -106,7 +102,7 @@ impl Alarm {
     /// Whether it has anything to remember.
     pub fn is_needed(&self) -> bool {
         self.episode != Episode::default()
-            || !self.ends.is_empty()
+            || !self.occurrences.is_empty()
             || !self.told_operations.is_empty()
     }
 
@@ -120,24 +116,37 @@ impl Alarm {
     }
 
     /// Takes a new failure.
-    pub fn note(&mut self, failure: &Failure) {
+    pub fn note(&mut self, failure: &Failure, now: i64) {
         let is_covered = self.has_covered(failure);
-        if is_covered && !self.is_open() {
+        let is_urgent = !failure.nodes.is_empty() || !failure.outages.is_empty();
+        let is_open = self.is_open();
+        if is_covered && !is_open {
             return;
         }
 
         let episode = &mut self.episode;
+        // The first failure of an alarm that is already open has been counted with that.
+        let is_counted = is_open && episode.failure.is_none();
         episode.failure = failure.ids.first().cloned();
-        episode.services.extend(failure.services.iter().cloned());
+        episode.services.extend(failure.outages.iter().map(|outage| outage.service.clone()));
         episode.proofs.extend(failure.services.iter().cloned().map(Proof::Serves));
-        if !is_covered {
-            let replaces_untold = episode.is_failure_untold && episode.kind.is_some();
-            episode.passed_over = episode.passed_over.saturating_add(replaces_untold.into());
-            episode.is_failure_untold = true;
-            episode.is_resting = false;
-            episode.since = episode.since.or(Some(failure.began));
-            episode.facts.retain(|(fact, _)| !matches!(fact, Fact::Right | Fact::Settled));
+        if is_covered || is_open && !is_urgent {
+            return;
         }
+
+        let deadline = now + if is_urgent { URGENT_S } else { WARNING_S };
+        episode.deadline = Some(episode.deadline.map_or(deadline, |earlier| earlier.min(deadline)));
+        episode.is_failure_untold = true;
+        episode.since = episode.since.into_iter().chain([failure.began]).min();
+        episode.facts.retain(|(fact, _)| !matches!(fact, Fact::Right | Fact::Settled));
+        if !is_counted {
+            self.count_occurrence(failure.began.min(now));
+        }
+    }
+
+    fn count_occurrence(&mut self, began: i64) {
+        self.occurrences.push(began);
+        self.occurrences.drain(..self.occurrences.len().saturating_sub(MAX_COUNTED));
     }
 
     /// `told_exposed` are the services whose lost protection an open alarm reports.
@@ -148,8 +157,7 @@ impl Alarm {
         told_exposed: &[String],
         timer: &mut Timer,
     ) -> Option<Message> {
-        self.ends.retain(|ended| view.now - ended < REPETITION_S);
-        self.beginnings.retain(|ended, _| self.ends.contains(ended));
+        self.occurrences.retain(|began| view.now - began < REPETITION_S);
         self.told_operations.retain(|told| failed_resources(cause).any(|own| own == told));
 
         if cause.is_active() {
@@ -196,13 +204,13 @@ impl Alarm {
         self.last_message.take_if(|sent| *sent > now);
 
         let facts = self.episode.facts.iter_mut().map(|(_, since)| since);
-        facts.chain(&mut self.ends).for_each(|time| *time = now.min(*time));
+        facts.chain(&mut self.occurrences).for_each(|time| *time = now.min(*time));
+        self.episode.deadline = self.episode.deadline.map(|time| time.min(now + WARNING_S));
     }
 
     fn while_wrong(&mut self, cause: &Cause, view: &View, timer: &mut Timer) -> Option<Message> {
         let outages = cause.down.iter().filter_map(|name| view.service(name)?.since);
         let episode = &mut self.episode;
-        episode.is_resting = false;
         episode.since = episode.since.or(outages.chain([view.now]).min());
         episode.services.extend(cause.services(view).cloned());
         episode.proofs.extend(proof::needed(&self.subject, cause, view));
@@ -210,10 +218,14 @@ impl Alarm {
         let mut facts = facts::of(&self.subject, cause, view, self.is_open());
         facts.extend(self.services_up_again(view));
         let has_new_fact = self.follow(&facts, view.now, timer);
-        let has_new_failure = self.is_failure_due(cause, view, timer);
+        let has_new_failure = self.is_failure_due(true, view, timer);
         if !has_new_fact && !has_new_failure {
             return None;
         }
+        if !self.is_open() && self.episode.failure.is_none() {
+            self.count_occurrence(view.now);
+        }
+        self.note_repetition();
 
         let is_critical = cause.findings.iter().any(|own| own.severity == Severity::Critical);
         let is_problem = has_new_failure || is_critical || !cause.down.is_empty();
@@ -223,15 +235,14 @@ impl Alarm {
         let text = text::wrong(&account);
         self.episode.title = account.present_title();
         self.episode.told = facts.into_iter().map(|current| current.fact).collect();
-        Some(self.send(label, &text, cause, view))
+        Some(self.send(label, text, cause, view))
     }
 
     /// A failure that nobody has been told of needs only its services back. Warnings that were too short do not count.
     fn expect_repair(&mut self, cause: &Cause, view: &View) {
         let failure = self.failure(view);
-        let interrupted = failure.into_iter().flat_map(|failure| failure.services.iter());
         let failed = failed_resources(cause).filter_map(|resource| view.service_with(resource));
-        let services = interrupted.chain(failed.map(|service| &service.name));
+        let failed: Vec<String> = failed.map(|service| service.name.clone()).collect();
 
         let title = failure.map(|failure| failure.title.clone());
         let episode = &mut self.episode;
@@ -240,8 +251,9 @@ impl Alarm {
         if !title.is_empty() {
             episode.title = title;
         }
-        episode.services = services.cloned().collect();
-        episode.proofs = episode.services.iter().cloned().map(Proof::Serves).collect();
+        episode.proofs.retain(|proof| matches!(proof, Proof::Serves(_)));
+        episode.proofs.extend(failed.iter().cloned().map(Proof::Serves));
+        episode.services.extend(failed);
     }
 
     fn without_findings(
@@ -251,49 +263,54 @@ impl Alarm {
         view: &View,
         timer: &mut Timer,
     ) -> Option<Message> {
-        let silent = |fact| Current { fact, hold_s: None };
         let is_right = matches!(verdict, Verdict::Right | Verdict::Obsolete(_));
 
         let mut facts = self.services_up_again(view);
-        facts.extend(is_right.then(|| silent(Fact::Right)));
-        facts.extend((is_right && view.is_settled()).then(|| silent(Fact::Settled)));
-        self.episode.is_resting |= is_right && self.episode.is_repeating;
-        if matches!(verdict, Verdict::Unobserved(_)) && !self.episode.is_resting {
+        facts.extend(is_right.then_some(Current { fact: Fact::Right, hold_s: None }));
+        if is_right && view.is_settled() {
+            // The end of a repeating alarm is far away, so a repair that holds is worth an update.
+            let hold_s = self.episode.is_repeating.then_some(UPDATE_PAUSE_S);
+            facts.push(Current { fact: Fact::Settled, hold_s });
+        }
+        if matches!(verdict, Verdict::Unobserved(_)) {
             facts.push(Current { fact: Fact::Unobserved, hold_s: Some(WARNING_S) });
         }
         let has_new_fact = self.follow(&facts, view.now, timer);
 
-        if self.is_confirmed(timer) {
+        let may_end = !self.is_repetition() || self.episode.is_repeating;
+        if may_end && self.is_confirmed(timer) {
             return Some(self.conclude(verdict, cause, view));
         }
 
-        // An end that is near reports the failure and the services too.
-        if is_right && view.is_settled() && !self.episode.is_repeating {
+        // An end that is near reports the services too.
+        let is_end_near = is_right && view.is_settled() && may_end && !self.episode.is_repeating;
+        let is_due = self.is_failure_due(false, view, timer) || has_new_fact && !is_end_near;
+        if !is_due {
             return None;
         }
-
-        let has_new_failure = self.is_open() && self.is_failure_due(cause, view, timer);
-        if !has_new_failure && !has_new_fact {
-            return None;
-        }
+        self.note_repetition();
 
         let account = self.account(cause, view);
         let (label, text) = match verdict {
             Verdict::Unobserved(reason) => (Label::Unknown, text::unobserved(&account, reason)),
             _ => (Label::Warning, text::improved(&account)),
         };
-        self.retell(facts);
-        Some(self.send(label, &text, cause, view))
+        self.episode.told = facts.into_iter().map(|current| current.fact).collect();
+        Some(self.send(label, text, cause, view))
     }
 
-    /// What repeats stays told, so that a short return is silent.
-    fn retell(&mut self, facts: Vec<Current>) {
-        let episode = &mut self.episode;
-        let is_repeating = episode.is_repeating;
-        episode
-            .told
-            .retain(|fact| is_repeating && !matches!(fact, Fact::Down(_) | Fact::UpAgain(_)));
-        episode.told.extend(facts.into_iter().map(|current| current.fact));
+    /// Whether a failure that has not been reported is one too many.
+    fn is_repetition(&self) -> bool {
+        self.episode.is_failure_untold && self.occurrences.len() >= MAX_OCCURRENCES
+    }
+
+    /// A repeating alarm dates from the first of its occurrences.
+    fn note_repetition(&mut self) {
+        if self.occurrences.len() >= MAX_OCCURRENCES {
+            let episode = &mut self.episode;
+            episode.is_repeating = true;
+            episode.since = episode.since.iter().chain(&self.occurrences).min().copied();
+        }
     }
 
     fn is_confirmed(&self, timer: &mut Timer) -> bool {
@@ -310,31 +327,15 @@ impl Alarm {
         })
     }
 
-    /// Ends the alarm, unless it keeps coming back.
     fn conclude(&mut self, verdict: &Verdict, cause: &Cause, view: &View) -> Message {
-        let is_repaired = !self.is_open();
-        let has_failed_again = is_repaired && self.was_repaired && !self.ends.is_empty();
-        let keeps_returning = has_failed_again || self.ends.len() >= MAX_ENDS;
-
-        if keeps_returning && !self.episode.is_repeating && *verdict == Verdict::Right {
-            self.episode.is_repeating = true;
-            self.episode.since = self.beginnings.values().chain(&self.ends).min().copied();
-            let text = text::repeating(&self.account(cause, view), self.ends.len() + 1);
-            self.retell(Vec::new());
-            return self.send(Label::Warning, &text, cause, view);
-        }
-
         let account = self.account(cause, view);
         let (label, text) = match verdict {
             Verdict::Obsolete(reason) => (Label::Ended, text::obsolete(&account, reason)),
-            _ if is_repaired => (Label::Recovered, text::recovered(&account)),
+            _ if !self.is_open() => (Label::Recovered, text::recovered(&account)),
             _ => (Label::Resolved, text::resolved(&account)),
         };
-        let message = self.send(label, &text, cause, view);
+        let message = self.send(label, text, cause, view);
 
-        self.ends.push(view.now);
-        self.beginnings.extend(self.episode.since.map(|since| (view.now, since)));
-        self.was_repaired = is_repaired;
         self.episode = Episode::default();
         message
     }
@@ -344,12 +345,10 @@ impl Alarm {
             Fact::Down(name) => view.service(name),
             _ => None,
         });
-        let is_partial = reported.clone().any(Service::has_outage);
-        let hold_s = Some(if is_partial { PARTLY_UP_S } else { UP_AGAIN_S });
 
         let up = reported.filter(|service| service.is_running());
         up.map(|service| Fact::UpAgain(service.name.clone()))
-            .map(|fact| Current { fact, hold_s })
+            .map(|fact| Current { fact, hold_s: Some(UP_AGAIN_S) })
             .collect()
     }
 
@@ -362,49 +361,30 @@ impl Alarm {
             let since = known.get(fact).copied().unwrap_or(now);
             self.episode.facts.push((fact.clone(), since));
 
-            let Some(hold_s) = *hold_s else { continue };
-            if !self.episode.told.contains(fact) {
-                is_due |= timer.has_lasted(since, hold_s);
-            } else if self.is_repetition(since) {
-                is_due |= timer.has_lasted(since, hold_s.max(UPDATE_PAUSE_S));
-            }
+            let Some(hold_s) = hold_s.filter(|_| !self.episode.told.contains(fact)) else {
+                continue;
+            };
+            let is_outage = matches!(fact, Fact::Down(_) | Fact::UpAgain(_));
+            is_due |= timer.has_lasted(since, hold_s) && (is_outage || self.has_paused(timer));
         }
         is_due
     }
 
-    /// Whether a reported fact that is true `since` then has come back after the last message, in an alarm that repeats.
-    fn is_repetition(&self, since: i64) -> bool {
-        self.episode.is_repeating && self.last_message.is_some_and(|sent| since > sent)
+    /// Whether the limit on the updates of a repeating alarm allows another one.
+    fn has_paused(&self, timer: &mut Timer) -> bool {
+        let last_message = self.last_message.filter(|_| self.episode.is_repeating);
+        last_message.is_none_or(|sent| timer.has_lasted(sent, UPDATE_PAUSE_S))
     }
 
-    /// The loss of a node and a new outage are reported at once. Only the repetitions of a service's failure are limited.
-    fn is_failure_due(&mut self, cause: &Cause, view: &View, timer: &mut Timer) -> bool {
-        let Some(failure) = self.failure(view).filter(|_| self.episode.is_failure_untold) else {
-            return false;
-        };
-        let is_of_node = matches!(self.subject, Subject::Node(_));
-        let Some(last_message) = self.last_message.filter(|_| self.is_open()) else {
-            return is_of_node || failure.has_outage() || !cause.down.is_empty();
-        };
+    /// While something `is_wrong`, the loss of a node and an outage do not wait for their deadline.
+    fn is_failure_due(&self, is_wrong: bool, view: &View, timer: &mut Timer) -> bool {
+        let Some(deadline) = self.episode.deadline else { return false };
+        let failure = self.failure(view);
+        let is_of_node = failure.is_some_and(|failure| !failure.nodes.is_empty());
+        let has_impact = failure.is_some_and(|failure| !failure.outages.is_empty());
 
-        let is_told = |name: &String| self.episode.told.contains(&Fact::Down(name.clone()));
-        let is_news = match () {
-            () if self.episode.is_repeating => {
-                is_of_node && (failure.has_outage() || failure.impact.is_some())
-            }
-            () if is_of_node && !failure.nodes.is_empty() => true,
-            () => !failure.services.iter().all(is_told),
-        };
-        if !is_news {
-            self.episode.is_failure_untold = false;
-            return false;
-        }
-
-        let is_first_outage = self.episode.kind == Some(Kind::Protection) && failure.has_outage();
-        is_of_node
-            || is_first_outage
-            || !cause.down.is_empty()
-            || timer.has_lasted(last_message, UPDATE_PAUSE_S)
+        let is_due = is_wrong && (is_of_node || has_impact) || timer.has_lasted(deadline, 0);
+        is_due && (is_of_node && has_impact || self.has_paused(timer))
     }
 
     fn failure<'a>(&self, view: &'a View) -> Option<&'a Failure> {
@@ -427,11 +407,12 @@ impl Alarm {
             up_again: episode.services.iter().filter(is_reported_down).filter(is_up).collect(),
             failure: self.failure(view),
             is_failure_new: episode.is_failure_untold,
+            is_repeating: episode.is_repeating,
             has_lacked_quorum: episode.proofs.contains(&Proof::Quorum),
         }
     }
 
-    fn send(&mut self, label: Label, text: &Text, cause: &Cause, view: &View) -> Message {
+    fn send(&mut self, label: Label, text: Text, cause: &Cause, view: &View) -> Message {
         let has_outage =
             !cause.down.is_empty() || self.failure(view).is_some_and(Failure::has_outage);
         let episode = &mut self.episode;
@@ -445,13 +426,16 @@ impl Alarm {
         let kind = episode.kind.filter(|kind| !is_raised(kind)).unwrap_or(present_kind);
         episode.kind = Some(kind);
         episode.is_failure_untold = false;
+        episode.deadline = None;
 
         self.last_message = Some(view.now);
         self.told_services.clone_from(&episode.services);
         self.told_operations.extend(failed_resources(cause).cloned());
 
-        let body = text.body_with(std::mem::take(&mut episode.passed_over));
-        Message::new(kind, &self.subject.to_string(), label, &text.subject, &body)
+        let count = self.occurrences.len();
+        let is_counted = episode.is_repeating && label.is_open() && count > 1;
+        let Text { subject, body } = if is_counted { text.repeated(count) } else { text };
+        Message::new(kind, &self.subject.to_string(), label, &subject, &body)
     }
 }
 

@@ -6,7 +6,6 @@ use std::fmt;
 use crm_client::problems::{Code, Problem, Scope, Severity};
 use crm_client::service::{Service, Serving};
 use crm_core::model::status::history::base;
-use crm_core::scalar::condition::PEER_UNREACHABLE;
 use serde::{Deserialize, Serialize};
 
 use super::view::View;
@@ -137,11 +136,6 @@ impl Cause {
         self.down.union(&self.exposed).chain(faulty.map(|service| &service.name))
     }
 
-    /// Whether it explains why its services are down.
-    fn explains_outage(&self) -> bool {
-        self.with_role(Role::Fault).any(|finding| finding.severity == Severity::Critical)
-    }
-
     fn sort(&mut self) {
         let causes: Vec<_> = self.findings.iter().filter_map(|own| own.cause.clone()).collect();
         let is_critical = self.findings.iter().any(|own| own.severity == Severity::Critical);
@@ -152,167 +146,96 @@ impl Cause {
             // A confirmation ends the other obstacles too.
             let is_unconfirmed = finding.code == Code::FencingUnconfirmed;
             let severity = std::cmp::Reverse(finding.severity);
-            (is_left_over, !is_unconfirmed, Role::of(finding.code), severity, misses_peer(finding))
+            (
+                is_left_over,
+                !is_unconfirmed,
+                Role::of(finding.code),
+                severity,
+                finding.cause.is_some(),
+            )
         });
     }
 }
 
-/// Every warning and critical problem belongs to exactly one cause.
+/// Every warning and critical problem belongs to the subject of its cause, or else to its own.
 pub fn find(view: &View) -> BTreeMap<Subject, Cause> {
-    // One such problem can name several services, whose causes may differ.
+    let has_outage = view.outages().next().is_some();
     let counts = |problem: &&Problem| {
-        problem.code == Code::AllNodesStandby && view.outages().next().is_some()
-            || problem.severity > Severity::Notice && problem.code != Code::ProtectionLost
+        problem.severity > Severity::Notice || problem.code == Code::AllNodesStandby && has_outage
     };
-    let (roots, consequences): (Vec<&Problem>, Vec<&Problem>) =
-        view.problems.iter().filter(counts).partition(|problem| is_root(problem));
 
-    let mut causes = Causes { view, all: BTreeMap::new() };
-    for root in roots {
-        causes.add(causes.subject_of_root(root), root.clone());
+    let mut all: BTreeMap<Subject, Cause> = BTreeMap::new();
+    for problem in view.problems.iter().filter(counts) {
+        let root = problem.cause_among(&view.problems).unwrap_or(problem);
+        let cause = all.entry(Subject::of(absence_behind(root, view).unwrap_or(root), view));
+
+        let cause = cause.or_default();
+        cause.findings.push(problem.clone());
+        if problem.code == Code::ProtectionLost {
+            cause.exposed.extend(problem.subject.iter().chain(&problem.related).cloned());
+        }
     }
-    for consequence in consequences {
-        causes.add(causes.subject_of_consequence(consequence), consequence.clone());
-    }
+
     for service in &view.services {
-        causes.add_service(service);
-    }
-
-    causes.all.values_mut().for_each(Cause::sort);
-    causes.all
-}
-
-/// Whether an instance reports only that it misses another one, whose own report has the reason.
-pub fn misses_peer(finding: &Problem) -> bool {
-    finding.condition.as_ref().is_some_and(|condition| condition.code == PEER_UNREACHABLE)
-}
-
-fn is_root(problem: &Problem) -> bool {
-    problem.cause.is_none() && Role::of(problem.code) <= Role::FailedOperation
-}
-
-struct Causes<'a> {
-    view: &'a View,
-    all: BTreeMap<Subject, Cause>,
-}
-
-impl Causes<'_> {
-    fn add(&mut self, subject: Subject, finding: Problem) -> &mut Cause {
-        let cause = self.all.entry(subject).or_default();
-        cause.findings.push(finding);
-        cause
-    }
-
-    /// The other problems of an absent node follow from its absence.
-    fn subject_of_root(&self, problem: &Problem) -> Subject {
-        let is_same_node =
-            |other: &&Problem| other.code.is_about_membership() && other.subject == problem.subject;
-        let absence = self.view.problems.iter().find(is_same_node);
-
-        let root = absence.filter(|_| problem.scope == Scope::Node).unwrap_or(problem);
-        Subject::of(root, self.view)
-    }
-
-    fn subject_of_consequence(&self, problem: &Problem) -> Subject {
-        if let Some(root) = problem.cause_among(&self.view.problems) {
-            return Subject::of(root, self.view);
-        }
-
-        let own = Subject::of(problem, self.view);
-        let own_cause = self.all.get(&own);
-        let other = match Role::of(problem.code) {
-            Role::Interruption if own_cause.is_some_and(Cause::explains_outage) => None,
-            Role::Interruption => self.absence(),
-            Role::Exposure if own_cause.is_some_and(has_fault) => None,
-            Role::Exposure => self.absence().or_else(|| self.hindrance()),
-            Role::Restriction => self.absence().or_else(|| self.failed_disk()),
-            Role::Absence | Role::Fault | Role::FailedOperation => None,
+        let subject = match service.has_outage() {
+            true => Some(subject_of_outage(service, &all, view)),
+            false => failed_disk_under(service, view),
         };
-        other.unwrap_or(own)
-    }
-
-    fn add_service(&mut self, service: &Service) {
-        let name = &service.name;
-
-        if service.has_outage() {
-            let subject = self.subject_of_outage(service);
-            self.all.entry(subject).or_default().down.insert(name.clone());
-        } else if let Some(cause) = self.failed_disk_under(service) {
-            cause.down.insert(name.clone());
-        }
-
-        if let Some(risk) = service.risk.as_ref().filter(|risk| !risk.chosen) {
-            let text = format!("{name} would not survive {}", risk.text);
-            let finding = Problem::new(Code::ProtectionLost, name, text, risk.steps.clone());
-            let subject = self.subject_of_consequence(&finding);
-            self.add(subject, finding).exposed.insert(name.clone());
+        if let Some(subject) = subject {
+            all.entry(subject).or_default().down.insert(service.name.clone());
         }
     }
 
-    /// The failed disk of a node on which a service runs, if that is why its state is unknown. It may well be down.
-    fn failed_disk_under(&mut self, service: &Service) -> Option<&mut Cause> {
-        if !service.wanted || service.serving != Serving::Unknown || service.lacks_monitor {
-            return None;
-        }
-
-        let runs_on = |node: &String| {
-            service.evidence.runs.iter().any(|run| run.running && run.node == *node)
-        };
-        self.all.iter_mut().find_map(|(subject, cause)| {
-            let has_failed = cause.findings.iter().any(|own| own.code == Code::DiskFailed);
-            matches!(subject, Subject::Disk(node) if has_failed && runs_on(node)).then_some(cause)
-        })
-    }
-
-    /// That of the worst finding about one of its parts.
-    fn subject_of_outage(&self, service: &Service) -> Subject {
-        let is_about_it = |finding: &&Problem| {
-            let is_part = finding.subject.as_deref().is_some_and(|id| service.has_part(id));
-            let role = Role::of(finding.code);
-            let is_outage = role == Role::Interruption || finding.severity == Severity::Critical;
-            finding.scope == Scope::Resource && is_part && is_outage
-        };
-        let worst = |cause: &Cause| {
-            cause.findings.iter().filter(is_about_it).map(|finding| finding.severity).max()
-        };
-
-        let ranked = self.all.iter().filter_map(|(subject, cause)| Some((worst(cause)?, subject)));
-        let subject = ranked.max_by_key(|(severity, _)| *severity).map(|(_, subject)| subject);
-        subject.cloned().unwrap_or_else(|| Subject::of_resource(&service.name, self.view))
-    }
-
-    /// An absent node, and preferably one that has failed.
-    fn absence(&self) -> Option<Subject> {
-        let nodes = self.all.keys().filter_map(|subject| match subject {
-            Subject::Node(name) => Some((subject, self.view.nodes.get(name))),
-            _ => None,
-        });
-        let first = nodes.min_by_key(|(_, node)| !node.is_some_and(|node| node.has_failed));
-        first.map(|(subject, _)| subject.clone())
-    }
-
-    fn failed_disk(&self) -> Option<Subject> {
-        self.first_with(&[Code::DiskFailed])
-    }
-
-    /// What keeps every service from failing over.
-    fn hindrance(&self) -> Option<Subject> {
-        self.first_with(&[
-            Code::DiskFailed,
-            Code::NoFenceDevice,
-            Code::NodeNotFenceable,
-            Code::FenceDeviceStopped,
-            Code::Watchdog,
-            Code::QuorumDevice,
-        ])
-    }
-
-    fn first_with(&self, codes: &[Code]) -> Option<Subject> {
-        let has_code = |cause: &Cause| cause.findings.iter().any(|own| codes.contains(&own.code));
-        self.all.iter().find(|(_, cause)| has_code(cause)).map(|(subject, _)| subject.clone())
-    }
+    all.values_mut().for_each(Cause::sort);
+    all
 }
 
-fn has_fault(cause: &Cause) -> bool {
-    cause.with_role(Role::Fault).next().is_some()
+/// The problem of an absent node whose alarm covers a finding: any other one of that node, and the outage that its loss
+/// has begun.
+fn absence_behind<'a>(finding: &Problem, view: &'a View) -> Option<&'a Problem> {
+    let subject = finding.subject.as_ref()?;
+    let nodes = match finding.scope {
+        Scope::Node => std::slice::from_ref(subject),
+        _ if Role::of(finding.code) == Role::Interruption => {
+            let service = view.service_with(subject)?;
+            &view.failures.iter().rfind(|failure| failure.keeps_down(&service.name))?.nodes
+        }
+        _ => return None,
+    };
+
+    view.problems.iter().find(|problem| {
+        let is_about_them = problem.subject.as_ref().is_some_and(|node| nodes.contains(node));
+        problem.code.is_about_membership() && is_about_them
+    })
+}
+
+/// The failed disk of a node on which a service runs, if that is why its state is unknown. It may well be down.
+fn failed_disk_under(service: &Service, view: &View) -> Option<Subject> {
+    if !service.wanted || service.serving != Serving::Unknown || service.lacks_monitor {
+        return None;
+    }
+
+    let hosts = service.evidence.runs.iter().filter(|run| run.running);
+    let disk = view.problems.iter().find(|problem| {
+        let is_on_host = hosts.clone().any(|run| problem.is_about(Scope::Node, &run.node));
+        problem.code == Code::DiskFailed && is_on_host
+    })?;
+    Some(Subject::of(absence_behind(disk, view).unwrap_or(disk), view))
+}
+
+/// That of the worst finding about one of its parts.
+fn subject_of_outage(service: &Service, all: &BTreeMap<Subject, Cause>, view: &View) -> Subject {
+    let is_about_it = |finding: &&Problem| {
+        let is_part = finding.subject.as_deref().is_some_and(|id| service.has_part(id));
+        let role = Role::of(finding.code);
+        let is_outage = role == Role::Interruption || finding.severity == Severity::Critical;
+        finding.scope == Scope::Resource && is_part && is_outage
+    };
+    let worst = |cause: &Cause| {
+        cause.findings.iter().filter(is_about_it).map(|finding| finding.severity).max()
+    };
+
+    let ranked = all.iter().filter_map(|(subject, cause)| Some((worst(cause)?, subject)));
+    let subject = ranked.max_by_key(|(severity, _)| *severity).map(|(_, subject)| subject);
+    subject.cloned().unwrap_or_else(|| Subject::of_resource(&service.name, view))
 }

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use crm_client::problems::{Code, Problem, Severity};
 use crm_client::service::LASTING_S;
 use crm_core::model::status::history::base;
-use crm_core::scalar::condition::PEER_UNREACHABLE;
 use serde::{Deserialize, Serialize};
 
-use super::causes::{Cause, Role, Subject, misses_peer};
+use super::causes::{Cause, Role, Subject};
 use super::view::View;
 
 /// A shorter state is part of routine work, as when a replica connects or a disk is frozen for a snapshot.
@@ -27,7 +26,7 @@ pub enum Fact {
     Down(String),
     /// The service, which was reported as down, is up.
     UpAgain(String),
-    /// The name of a code, a subject, and a count of the equal findings before it.
+    /// The name of a code or a condition, a subject, and a count of the equal findings before it.
     Finding(String, String, usize),
     /// A person has to act on a finding with a code of this name.
     NeedsPerson(String),
@@ -119,25 +118,13 @@ pub fn of(subject: &Subject, cause: &Cause, view: &View, is_open: bool) -> Vec<C
     }
 
     let is_planned = is_planned(subject, cause, view);
-    let mut counts: BTreeMap<(Code, &str), usize> = BTreeMap::new();
-    let is_explained =
-        cause.findings.iter().any(|own| own.condition.is_some() && !misses_peer(own));
+    let mut counts: BTreeMap<(&str, &str), usize> = BTreeMap::new();
     for finding in &cause.findings {
         let name = base(finding.subject.as_deref().unwrap_or_default());
+        let code = finding.condition.as_ref().map_or(finding.code.as_str(), |own| &own.code);
 
-        // It is a fact of its own, so that the reason is still news if the other end reports that later.
-        if misses_peer(finding) {
-            let fact = Fact::Finding(PEER_UNREACHABLE.into(), name.into(), 0);
-            let hold_s = hold_of(finding, view, is_open).filter(|_| !is_explained);
-            all.push(Current {
-                fact,
-                hold_s: hold_s.map(|own| if is_planned { PLANNED_S } else { own }),
-            });
-            continue;
-        }
-
-        let count = counts.entry((finding.code, name)).or_default();
-        let fact = Fact::Finding(finding.code.as_str().into(), name.into(), *count);
+        let count = counts.entry((code, name)).or_default();
+        let fact = Fact::Finding(code.into(), name.into(), *count);
         // Both ends of a replication report one fault.
         *count += usize::from(finding.condition.is_none());
 
@@ -169,12 +156,12 @@ fn hold_of(finding: &Problem, view: &View, is_open: bool) -> Option<i64> {
     match Role::of(finding.code) {
         // It only explains an outage.
         _ if finding.severity == Severity::Notice => None,
-        Role::Fault => Some(WARNING_S),
+        Role::Fault if finding.cause.is_none() => Some(WARNING_S),
         _ if is_open => None,
         Role::FailedOperation => None,
         Role::Interruption => Some(LASTING_S),
         Role::Exposure if !view.is_idle => Some(RESTORING_S),
-        Role::Absence | Role::Exposure | Role::Restriction => Some(WARNING_S),
+        Role::Absence | Role::Fault | Role::Exposure | Role::Restriction => Some(WARNING_S),
     }
 }
 

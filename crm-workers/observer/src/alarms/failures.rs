@@ -24,8 +24,8 @@ pub struct Failure {
     pub interrupted_by: Option<i64>,
     pub ended: Option<i64>,
     pub title: String,
-    /// For how long services were down, or may not have served. None if neither, or if one is still down.
-    pub impact: Option<String>,
+    /// When services were down, or may not have served.
+    pub outages: Vec<Outage>,
     /// The services that it has interrupted.
     pub services: Vec<String>,
     pub nodes: Vec<String>,
@@ -35,6 +35,11 @@ pub struct Failure {
 impl Failure {
     pub fn has_outage(&self) -> bool {
         !self.services.is_empty()
+    }
+
+    /// Whether it has begun an outage of a service that has not ended.
+    pub fn keeps_down(&self, service: &str) -> bool {
+        self.outages.iter().any(|outage| outage.service == service && outage.ended.is_none())
     }
 
     pub fn interrupts(&self, service: &str) -> bool {
@@ -53,6 +58,12 @@ pub fn recent(incidents: &[Incident], now: i64) -> Vec<Failure> {
     all
 }
 
+/// The outages of an incident that nobody has asked for.
+pub fn unplanned(incident: &Incident) -> impl Iterator<Item = &Outage> {
+    let outages = incident.outages.iter().filter(|_| incident.class == Class::Failure);
+    outages.filter(|outage| outage.kind != OutageKind::Disabled)
+}
+
 fn failure(incident: &Incident) -> Option<Failure> {
     let is_failure = |kind| matches!(kind, OutageKind::Down | OutageKind::RanTwice);
     let outages = || incident.outages.iter().filter(|outage| is_failure(outage.kind));
@@ -66,12 +77,6 @@ fn failure(incident: &Incident) -> Option<Failure> {
         return None;
     }
 
-    let was_unknown =
-        |outage: &Outage| outage.kind == OutageKind::Unknown && outage.ended.is_some();
-    let may_have_outage = has_blocked_writes || incident.outages.iter().any(was_unknown);
-    let has_impact =
-        (has_outage || may_have_outage) && outages().all(|outage| outage.ended.is_some());
-
     let (nodes, resources) = match &incident.cause {
         Cause::OperationFailed { resource, .. } | Cause::Condition { resource, .. } => {
             (Vec::new(), vec![resource.clone()])
@@ -84,7 +89,7 @@ fn failure(incident: &Incident) -> Option<Failure> {
         interrupted_by: outages().map(|outage| seconds(outage.began.latest_ms)).min(),
         ended: incident.ended_ms.map(seconds),
         title: title(incident),
-        impact: has_impact.then(|| incident.impact.clone()),
+        outages: unplanned(incident).cloned().collect(),
         services: outages().map(|outage| outage.service.clone()).collect(),
         nodes,
         resources,
@@ -106,7 +111,7 @@ fn title(incident: &Incident) -> String {
     }
 }
 
-fn seconds(time_ms: u64) -> i64 {
+pub fn seconds(time_ms: u64) -> i64 {
     i64::try_from(time_ms / 1000).unwrap_or(i64::MAX)
 }
 

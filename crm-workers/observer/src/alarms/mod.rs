@@ -57,7 +57,7 @@ impl Alarms {
         }
         for failure in self.known_failures.take_new(&view.failures) {
             let subject = self.subject_of(failure, &causes, view);
-            self.alarm(&subject).note(failure);
+            self.alarm(&subject).note(failure, view.now);
         }
 
         let mut timer = Timer::new(view.now);

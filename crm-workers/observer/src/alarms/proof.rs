@@ -73,7 +73,7 @@ fn of_finding(finding: &Problem, view: &View) -> Vec<Proof> {
     if finding.scope == Scope::Node {
         return vec![Proof::Member(name.into())];
     }
-    if matches!(finding.code, Code::NodeNotReady | Code::ProbeFailed)
+    if matches!(finding.code, Code::NodeNotReady | Code::ProbeFailed | Code::CertificateExpiring)
         && let Some(node) = finding.nodes.first().cloned()
     {
         return vec![Proof::Checked { resource: resource(), node }];

@@ -3,6 +3,7 @@
 mod cases;
 mod limits;
 
+use crm_client::incident::{Bounds, Outage, OutageKind, Phases};
 use crm_client::problems::{Cause, Code, Condition, Problem};
 use crm_client::service::{Evidence, Risk, Service, Serving};
 use crm_core::scalar::step::Step;
@@ -94,6 +95,17 @@ impl View {
             steps: vec![Step::manual("repair n2")],
             chosen,
         });
+        if chosen {
+            return self;
+        }
+
+        let is_root =
+            |problem: &&Problem| problem.cause.is_none() && problem.code != Code::ProtectionLost;
+        let root = self.problems.iter().rfind(is_root);
+        let cause = root.map(|root| Cause { code: root.code, subject: root.subject.clone() });
+
+        let text = format!("{name} would not survive if n1 fails");
+        self.problems.push(Problem { cause, ..Problem::new(Code::ProtectionLost, name, text, []) });
         self
     }
 
@@ -132,8 +144,33 @@ impl View {
 
     fn after(mut self, failures: &[Failure]) -> View {
         self.failures = failures.to_vec();
+        self.history = failures.iter().flat_map(|failure| failure.outages.clone()).collect();
         self
     }
+}
+
+/// It lasts for 2 s if it has ended.
+fn outage(service: &str, began: i64, has_ended: bool) -> Outage {
+    let at = |seconds: i64| {
+        let time_ms = seconds.unsigned_abs() * 1000;
+        Bounds { earliest_ms: time_ms, latest_ms: time_ms }
+    };
+    Outage {
+        service: service.into(),
+        kind: OutageKind::Down,
+        began: at(began),
+        ended: has_ended.then(|| at(began + 2)),
+        at_least_ms: 2000,
+        at_most_ms: 2000,
+        phases: Phases::default(),
+        from: Vec::new(),
+        to: Vec::new(),
+    }
+}
+
+/// The same failure while `web` is still down.
+fn lasting(failure: Failure) -> Failure {
+    Failure { outages: vec![outage("web", failure.began, false)], ..failure }
 }
 
 fn power_loss(began: i64) -> Failure {
@@ -141,7 +178,7 @@ fn power_loss(began: i64) -> Failure {
         ids: vec![format!("loss at {began}")],
         began,
         title: "n1 lost power".into(),
-        impact: Some("web was down for 2s".into()),
+        outages: vec![outage("web", began, true)],
         services: vec!["web".into()],
         nodes: vec!["n1".into()],
         ..Failure::default()

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_client::describe::{node_list, offset_time};
+use crm_client::incident::{Outage, OutageKind, total_impact};
 use crm_client::problems::{Code, Problem, Severity};
 use crm_client::service::Service;
 use crm_core::redact::one_line;
@@ -10,9 +11,9 @@ use crm_core::scalar::step;
 
 use super::advice::{shortened, up_to_first_command};
 use super::alarm::REPETITION_S;
-use super::causes::{Cause, Role, Subject, misses_peer};
+use super::causes::{Cause, Role, Subject};
 use super::facts::Activity;
-use super::failures::Failure;
+use super::failures::{Failure, seconds};
 use super::view::View;
 use crate::notify::MAX_SUBJECT;
 
@@ -21,8 +22,6 @@ const SHORT_REASON: usize = 110;
 const LONG_REASON: usize = 260;
 /// The most different states of services that a message lists.
 const STATES: usize = 3;
-/// The status offers two commands for this problem.
-const REGAIN_QUORUM: &str = "start the missing nodes or a missing witness, or repair the network. Only if the nodes are all powered off, run 'crm cluster continue'";
 
 /// What a message is written from.
 pub struct Account<'a> {
@@ -39,6 +38,8 @@ pub struct Account<'a> {
     pub failure: Option<&'a Failure>,
     /// No message has named that failure.
     pub is_failure_new: bool,
+    /// Its fault keeps returning.
+    pub is_repeating: bool,
     /// Its node has reported itself, from a partition without quorum.
     pub has_lacked_quorum: bool,
 }
@@ -56,12 +57,13 @@ impl Text {
         Text { subject, body: lines.collect() }
     }
 
-    /// The body, with the number of failures that have had no message of their own.
-    pub fn body_with(&self, passed_over: u32) -> String {
-        match passed_over {
-            0 => self.body.clone(),
-            count => format!("Other failures since the last message: {count}\n{}", self.body),
-        }
+    /// Adds that the fault has occurred `count` times.
+    pub fn repeated(self, count: usize) -> Text {
+        let minutes = REPETITION_S / 60;
+        let remark = format!(" ({count} times within {minutes} minutes)");
+        let subject = one_line(&self.subject, MAX_SUBJECT - remark.len());
+
+        Text { subject: format!("{subject}{remark}"), ..self }
     }
 }
 
@@ -105,7 +107,7 @@ pub fn wrong(account: &Account<'_>) -> Text {
         let up = names(account.up_again.iter().copied());
         let progress = if up.is_empty() { up } else { format!(" (up again: {up})") };
         format!("{} {verb} down{progress}: {title}", names(&cause.down))
-    } else if let Some(impact) = new_failure.and_then(|failure| failure.impact.as_ref()) {
+    } else if let Some(impact) = new_failure.and(account.impact()) {
         format!("{title}; {impact}")
     } else if !account.up_again.is_empty() {
         let up = names(account.up_again.iter().copied());
@@ -153,42 +155,31 @@ pub fn unobserved(account: &Account<'_>, reason: &str) -> Text {
 pub fn improved(account: &Account<'_>) -> Text {
     let new_failure = account.failure.filter(|_| account.is_failure_new);
     let subject = match new_failure {
-        Some(failure) => with_impact(failure),
+        Some(failure) => account.with_impact(failure),
+        None if account.up_again.is_empty() => format!("over for now: {}", account.title),
         None => format!("up again: {}", names(account.up_again.iter().copied())),
+    };
+    let length = match account.is_repeating {
+        true => format!(" for {} minutes", REPETITION_S / 60),
+        false => String::new(),
     };
 
     let lines = [
         ("Affected", account.states()),
         ("Since", account.since.map(offset_time)),
         ("It was", beyond(&subject, [account.title.into()])),
-        ("The cluster", Some("keeps this alarm open until everything has stayed right".into())),
-    ];
-    Text::new(subject, &lines)
-}
-
-/// It has been repaired again, for this time in a row.
-pub fn repeating(account: &Account<'_>, count: usize) -> Text {
-    let minutes = REPETITION_S / 60;
-    let doing = format!(
-        "has recovered, and ends this alarm after {minutes} minutes without a repetition. Until then it reports only what lasts"
-    );
-
-    // The title of a finding is in the present tense, although it is over.
-    let latest = account.failure.map_or(account.title, |failure| &failure.title);
-    let subject = format!("{count} times within {minutes} minutes, most recently: {latest}");
-    let lines = [
-        ("Affected", account.states()),
-        ("Since", account.since.map(offset_time)),
-        ("Why", beyond(&subject, account.failure.map(with_impact))),
-        ("The cluster", Some(doing)),
-        ("To do", Some("find the cause; 'crm incident' lists the failures".into())),
+        (
+            "The cluster",
+            Some(format!("keeps this alarm open until everything has stayed right{length}")),
+        ),
+        ("To do", account.cause.with_role(Role::FailedOperation).next().map(advice)),
     ];
     Text::new(subject, &lines)
 }
 
 /// The only message of a failure that the cluster has repaired.
 pub fn recovered(account: &Account<'_>) -> Text {
-    let subject = account.failure.map_or(account.title.into(), with_impact);
+    let subject = account.failure.map_or(account.title.into(), |own| account.with_impact(own));
     account.ending(subject)
 }
 
@@ -239,10 +230,29 @@ impl Account<'_> {
         let is_about_outage = |problem: &&Problem| {
             let service = problem.subject.as_deref().and_then(|id| self.view.service_with(id));
             let is_down = service.is_some_and(|service| self.cause.down.contains(&service.name));
-            is_down && problem.condition.is_some() && !misses_peer(problem)
+            is_down && problem.condition.is_some() && !problem.misses_peer()
         };
         let condition = self.view.problems.iter().find(is_about_outage)?;
         Some(format!("waits, while {}", reason(condition, LONG_REASON)))
+    }
+
+    /// The sum of the outages that its services have had while it has lasted. None while one of them is down.
+    fn impact(&self) -> Option<String> {
+        let since = self.since?;
+        let is_own = |outage: &&Outage| {
+            let is_recent = outage.ended.is_none_or(|end| seconds(end.latest_ms) >= since);
+            is_recent && self.services.contains(&outage.service)
+        };
+        let outages = self.view.history.iter().filter(is_own);
+
+        let lasts =
+            |outage: &Outage| outage.ended.is_none() && outage.kind != OutageKind::WritesBlocked;
+        total_impact(outages.clone()).filter(|_| !outages.clone().any(lasts))
+    }
+
+    fn with_impact(&self, failure: &Failure) -> String {
+        let impact = self.impact().map(|impact| format!("; {impact}"));
+        format!("{}{}", failure.title, impact.unwrap_or_default())
     }
 
     /// The present state of its services. Those that are down for another cause are named too.
@@ -274,15 +284,13 @@ impl Account<'_> {
 
     fn ending(&self, subject: String) -> Text {
         let cause = self.failure.map_or(self.title, |failure| &failure.title);
-        // The alarm can be older than the failure whose cause and impact follow.
-        let began = self.failure.map(|failure| failure.began).or(self.since);
         let cleanup = self.cause.with_role(Role::FailedOperation).next().map(advice);
 
         let lines = [
             ("Now", self.states()),
-            ("Began", began.map(offset_time)),
+            ("Began", self.since.map(offset_time)),
             ("Cause", beyond(&subject, [cause.into()])),
-            ("Impact", self.failure.and_then(|failure| failure.impact.clone())),
+            ("Impact", self.impact()),
             ("To do", cleanup),
         ];
         Text::new(subject, &lines)
@@ -332,10 +340,7 @@ fn reason(finding: &Problem, limit: usize) -> String {
 }
 
 fn advice(finding: &Problem) -> String {
-    match finding.code {
-        Code::NoQuorum => REGAIN_QUORUM.into(),
-        _ => step::help(up_to_first_command(&finding.steps)),
-    }
+    step::help(up_to_first_command(&finding.steps))
 }
 
 fn doing(activity: Activity) -> Option<&'static str> {
@@ -348,11 +353,6 @@ fn doing(activity: Activity) -> Option<&'static str> {
         Activity::Blocked => Some("cannot continue by itself"),
         Activity::None => None,
     }
-}
-
-fn with_impact(failure: &Failure) -> String {
-    let impact = failure.impact.as_ref().map(|impact| format!("; {impact}"));
-    format!("{}{}", failure.title, impact.unwrap_or_default())
 }
 
 fn names<'a>(all: impl IntoIterator<Item = &'a String>) -> String {

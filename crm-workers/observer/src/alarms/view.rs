@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::proto::StateReply;
-use crm_client::incident::Incident;
+use crm_client::incident::{Incident, Outage};
 use crm_client::problems::{Assessment, Code, Problem};
 use crm_client::service::{Observed, Service, is_monitored};
 
@@ -31,6 +31,8 @@ pub struct View {
     pub(super) instances: BTreeMap<String, BTreeSet<String>>,
     pub(super) nodes: BTreeMap<String, Node>,
     pub(super) failures: Vec<Failure>,
+    /// The unplanned outages of the whole history.
+    pub(super) history: Vec<Outage>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -70,6 +72,7 @@ impl View {
             instances: instances(assessment),
             nodes: nodes(assessment, observed),
             failures: failures::recent(incidents, now),
+            history: incidents.iter().flat_map(failures::unplanned).cloned().collect(),
         }
     }
 

@@ -1,7 +1,9 @@
 //! Finds the files of a configuration, so that the nodes can compare them. Whether it is valid is for the server to say.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crm_api::observation::{Need, Outcome};
 use jiff::Timestamp;
@@ -84,16 +86,21 @@ impl Host<'_> {
         }
 
         let subject = path.to_string_lossy();
-        match expiry(&lines.join("\n")) {
-            Expiry::Ahead => self.add(Need::Certificate, &subject, Outcome::Present(String::new())),
-            Expiry::Past(time) => {
-                let date = time.strftime("%Y-%m-%d");
-                let reason = format!("the certificate {} expired on {date}", path.display());
-                self.add(Need::Certificate, &subject, Outcome::Absent(reason));
-            }
-            Expiry::Unknown => {
-                self.skip(Need::Certificate, &subject, "its format is not understood")
-            }
+        let Some(validity) = validity(&lines.join("\n")) else {
+            return self.skip(Need::Certificate, &subject, "its format is not understood");
+        };
+
+        let left = validity.end.duration_since(Timestamp::now());
+        let date = validity.end.strftime("%Y-%m-%d");
+        if left.is_negative() {
+            let reason = format!("the certificate {subject} expired on {date}");
+            return self.add(Need::Certificate, &subject, Outcome::Absent(reason));
+        }
+
+        self.add(Need::Certificate, &subject, Outcome::Present(String::new()));
+        if left < validity.end.duration_since(validity.start) / 10 {
+            let reason = format!("the certificate {subject} expires on {date}");
+            self.add(Need::Renewal, &subject, Outcome::Absent(reason));
         }
     }
 
@@ -146,34 +153,28 @@ impl Host<'_> {
     }
 }
 
-/// When a certificate expires.
-enum Expiry {
-    Ahead,
-    Past(Timestamp),
-    Unknown,
-}
+/// The period of validity of the first certificate in a PEM text.
+fn validity(pem: &str) -> Option<Range<Timestamp>> {
+    let encoded = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
+    let certificate = ParsedCertificate::try_from(&encoded).ok()?;
 
-/// For the first certificate in a PEM text.
-fn expiry(pem: &str) -> Expiry {
-    let Ok(encoded) = CertificateDer::from_pem_slice(pem.as_bytes()) else {
-        return Expiry::Unknown;
+    // The library has no accessor for the period. But a verification at a time outside of it names the nearer limit.
+    let limit_near = |seconds| {
+        let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+        let authorities = RootCertStore::empty();
+        match verify_server_cert_signed_by_trust_anchor(&certificate, &authorities, &[], time, &[])
+        {
+            Err(rustls::Error::InvalidCertificate(
+                CertificateError::NotValidYetContext { not_before: limit, .. }
+                | CertificateError::ExpiredContext { not_after: limit, .. },
+            )) => Some(limit.as_secs().cast_signed()),
+            _ => None,
+        }
     };
-    let Ok(certificate) = ParsedCertificate::try_from(&encoded) else { return Expiry::Unknown };
 
-    // Without an authority this always fails, but it checks the period of validity first.
-    let authorities = RootCertStore::empty();
-    let now = UnixTime::now();
-    match verify_server_cert_signed_by_trust_anchor(&certificate, &authorities, &[], now, &[]) {
-        Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
-            not_after,
-            ..
-        })) => Timestamp::from_second(not_after.as_secs().cast_signed())
-            .map_or(Expiry::Unknown, Expiry::Past),
-        Err(rustls::Error::InvalidCertificate(
-            CertificateError::BadEncoding | CertificateError::Expired,
-        )) => Expiry::Unknown,
-        _ => Expiry::Ahead,
-    }
+    let start = Timestamp::from_second(limit_near(0).unwrap_or(0)).ok()?;
+    let end = Timestamp::from_second(limit_near(u64::MAX)?).unwrap_or(Timestamp::MAX);
+    Some(start..end)
 }
 
 /// The certificates in a `bind` line of HAProxy. A relative name depends on `crt-base`, and is left out.
@@ -253,6 +254,11 @@ mod tests {
         assert_eq!(absences_if_it_ends_in(2020), [expired]);
         assert_eq!(absences(&format!("bind :443 ssl crt {path} alpn h2")).len(), 1);
         assert!(absences_if_it_ends_in(2200).is_empty());
+
+        // It has been valid since 1975.
+        let next_year = i32::from(jiff::Zoned::now().year()) + 1;
+        let expiring = format!("the certificate {path} expires on {next_year}-03-01");
+        assert_eq!(absences_if_it_ends_in(next_year), [expiring]);
     }
 
     #[test]

@@ -109,7 +109,7 @@ mod tests {
 
     /// The events while an agent reports a warning from 0 to `until`.
     fn recorded(until: i64, progress: Option<u8>) -> Vec<String> {
-        let mut warning = Problem::new(problems::Code::ConditionWarning, "db:0", "it lags", "");
+        let mut warning = Problem::new(problems::Code::ConditionWarning, "db:0", "it lags", []);
         warning.condition =
             Some(Condition { code: "lag".into(), node: "n1".into(), text: "".into(), progress });
 

@@ -26,7 +26,7 @@ use crm_api::proto::{Event, EventQuery};
 use crm_client::access::Access;
 use crm_client::incident::{self, Analysis};
 use crm_client::notifications;
-use crm_client::problems::{Assessment, Daemon};
+use crm_client::problems::{Assessment, Daemon, maintenance};
 use crm_client::service::Runs;
 use crm_core::cib::{Element, upgrade};
 use crm_core::redact::{self, Concealer};
@@ -92,6 +92,13 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
         if let Some(installed_at) = report.installed_at.filter(|time| *time <= now) {
             ledger.bulletin.runs.forget_before(node, to_millis(installed_at));
         }
+    }
+
+    let maintenances = maintenance::notices(&assessment, &assessment.problems);
+    let since = &mut ledger.bulletin.maintenance_since;
+    since.retain(|name, _| maintenances.contains_key(name));
+    for name in maintenances.into_keys() {
+        since.entry(name).or_insert(now);
     }
 
     // A minority does not know what the other nodes run, so it records nothing.

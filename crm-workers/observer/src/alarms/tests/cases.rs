@@ -16,8 +16,9 @@ fn being_fenced() -> View {
         .down("web", Code::ResourceUnclean)
         .linked()
         .with(Code::ConfigurationReadOnly, "", limited, [confirmation()])
+        .linked()
         .busy()
-        .after(&[Failure { impact: None, ..power_loss(0) }])
+        .after(&[lasting(power_loss(0))])
 }
 
 #[test]
@@ -36,7 +37,7 @@ fn a_failover_reports_the_recovery_and_advises_nothing_during_the_fencing() {
 
     let [(_, first), _, (_, last)] = &run(&phases)[..] else { panic!() };
     assert!(!first.body.contains("crm ") && !first.resolved, "{}", first.body);
-    assert!(last.body.contains("Impact: web was down for 2s") && last.resolved, "{}", last.body);
+    assert!(last.body.contains("Impact: web was down for 2.0s") && last.resolved, "{}", last.body);
 }
 
 #[test]
@@ -55,7 +56,7 @@ fn a_reset_during_maintenance_names_the_service_that_may_be_down() {
     let mut unmonitored = healthy().after(&[power_loss(0)]);
     unmonitored.service_mut("web").serving = Serving::Unknown;
 
-    assert_eq!(play(&[(900, unmonitored)]), ["30 node/n1 UNKNOWN: web may be down: n1 lost power"]);
+    assert_eq!(play(&[(900, unmonitored)]), ["10 node/n1 UNKNOWN: web may be down: n1 lost power"]);
 }
 
 #[test]
@@ -63,21 +64,24 @@ fn an_unseen_reset_is_reported_although_it_may_have_preceded_the_last_message() 
     let unseen = Failure { interrupted_by: Some(99), ..power_loss(1) };
     let phases = [(100, healthy().after(&[power_loss(0)])), (100, healthy().after(&[unseen]))];
 
-    assert_eq!(
-        play(&phases)[1..],
-        ["103 node/n1 WARNING: 2 times within 30 minutes, most recently: n1 lost power"]
-    );
+    assert_eq!(play(&phases)[1..], ["103 node/n1 RECOVERED: n1 lost power; web was down for 2.0s"]);
 }
 
 #[test]
 fn a_repeating_node_failure_is_reported_if_it_may_have_caused_an_outage() {
     let after = |failure| (100, healthy().after(&[failure]));
-    let impact = Some("the state of web was unknown".into());
-    let hang = Failure { services: Vec::new(), impact, ..power_loss(200) };
+    let unknown = Outage { kind: OutageKind::Unknown, ..outage("web", 300, true) };
+    let hang = Failure { services: Vec::new(), outages: vec![unknown], ..power_loss(300) };
 
-    let messages = play(&[after(power_loss(0)), after(power_loss(100)), after(hang)]);
+    let losses = [0, 100, 200].map(|time| after(power_loss(time)));
+    let messages = play(&[&losses[..], &[after(hang)]].concat());
 
-    assert_eq!(messages[2..], ["200 node/n1 WARNING: n1 lost power; the state of web was unknown"]);
+    assert_eq!(
+        messages[3..],
+        [
+            "310 node/n1 WARNING: n1 lost power; the state of web was unknown for 2.0s (4 times within 30 minutes)"
+        ]
+    );
 }
 
 #[test]
@@ -95,8 +99,9 @@ fn a_failed_fencing_updates_the_alarm_of_its_node() {
 
     failed.problems[0] =
         Problem::new(Code::FencingFailed, "n1", "n1 cannot be fenced", [confirmation()]);
-    failed.problems[1].cause =
-        Some(Cause { code: Code::FencingFailed, subject: Some("n1".into()) });
+    for consequence in &mut failed.problems[1..] {
+        consequence.cause = Some(Cause { code: Code::FencingFailed, subject: Some("n1".into()) });
+    }
 
     let messages = run(&[(20, being_fenced()), (900, failed)]);
 
@@ -146,12 +151,12 @@ fn the_reason_for_a_missed_replica_is_an_update() {
         view
     };
 
+    let mut explained = missed().condition("n2", "replication has stopped", None);
+    explained.problems[0].cause =
+        Some(Cause { code: Code::ConditionWarning, subject: Some("rdb".into()) });
+
     assert_eq!(
-        play(&[
-            (100, missed()),
-            (100, missed().condition("n2", "replication has stopped", None)),
-            (100, missed())
-        ]),
+        play(&[(100, missed()), (100, explained)]),
         ["30 service/db WARNING: no replica", "130 service/db WARNING: replication has stopped"]
     );
 }
@@ -171,23 +176,23 @@ fn each_service_ends_its_own_alarm() {
 
 #[test]
 fn a_node_that_boots_alone_resolves_nothing_before_the_services_run() {
-    let blackout =
-        [Failure { nodes: vec!["n1".into(), "n2".into()], impact: None, ..power_loss(0) }];
+    let blackout = [Failure { nodes: vec!["n1".into(), "n2".into()], ..lasting(power_loss(0)) }];
     let alone = healthy()
         .without("n1", true)
-        .with(Code::NoQuorum, "", "no quorum: 1 of 2 votes", [])
+        .with(Code::NoQuorum, "", "no quorum: 1 of 2 votes", [Step::repair("crm cluster start")])
         .with(Code::NodeUnclean, "n1", "n1 is lost", [])
         .down("web", Code::ResourceStopped)
-        .down("db", Code::ResourceStopped);
+        .down("db", Code::ResourceStopped)
+        .linked();
     let alone = View { is_quorate: false, ..alone }.after(&blackout);
     let starting = healthy().down("db", Code::ResourceStarting).busy().after(&blackout);
 
     let messages = run(&[(300, alone), (50, starting), (100, healthy().after(&blackout))]);
 
-    let [(0, first), (315, update), (360, last)] = &messages[..] else { panic!("{messages:?}") };
+    let [(0, first), (305, update), (360, last)] = &messages[..] else { panic!("{messages:?}") };
     assert_eq!(update.subject, "WARNING: up again: web");
     assert_eq!(first.subject, "PROBLEM: db, web may be down: no quorum: 1 of 2 votes");
-    assert!(first.body.ends_with("run 'crm cluster continue'\n"), "{}", first.body);
+    assert!(first.body.ends_with("run 'crm cluster start'\n"), "{}", first.body);
     assert_eq!(last.subject, "RESOLVED: db, web are up; n2 has quorum again");
     assert_eq!(first.id, last.id);
 }
@@ -221,7 +226,7 @@ fn a_recovery_is_explained_by_its_failure() {
 
 #[test]
 fn a_later_failed_operation_is_the_reason_only_while_it_blocks_the_recovery() {
-    let crashes = [Failure { impact: None, ..crash(0) }];
+    let crashes = [lasting(crash(0))];
     let failed =
         || healthy().with(Code::OperationFailed, "web", "demote failed", []).after(&crashes);
     let recovering = failed().down("web", Code::ResourceStarting).busy();
@@ -250,7 +255,7 @@ fn the_loss_of_a_replica_reports_blocked_writes() {
         "outages": [{
             "service": "db", "kind": "writes-blocked", "began": { "earliest_ms": 0, "latest_ms": 9000 },
             "ended": { "earliest_ms": 0, "latest_ms": 9000 }, "at_least_ms": 0, "at_most_ms": 9000,
-            "phases": crm_client::incident::Phases::default(), "from": ["n2"], "to": [],
+            "phases": Phases::default(), "from": ["n2"], "to": [],
         }],
         "evidence": [], "steps": [], "placements": [], "to_do": [], "advice": [], "unknown": [],
         "nodes": ["n1"], "resources": ["db"],
@@ -267,7 +272,7 @@ fn the_loss_of_a_replica_reports_blocked_writes() {
 #[test]
 fn an_outage_has_its_own_time_and_kind_in_an_older_alarm() {
     let down = healthy().not_ready("web").down("web", Code::ResourceStopped);
-    let down = down.after(&[Failure { impact: None, ..crash(900) }]);
+    let down = down.after(&[lasting(crash(900))]);
 
     let messages = run(&[(900, healthy().not_ready("web")), (10, down)]);
 
@@ -278,17 +283,16 @@ fn an_outage_has_its_own_time_and_kind_in_an_older_alarm() {
 
 #[test]
 fn an_open_warning_hides_no_repaired_outage() {
-    let crashes = [crash(100), crash(110), crash(120)];
+    let crashes = [crash(100), crash(110)];
     let after = |count: usize| healthy().not_ready("web").after(&crashes[..count]);
-    let repaired = healthy().after(&crashes);
 
     let messages =
-        run(&[(100, after(0)), (10, after(1)), (10, after(2)), (10, after(3)), (60, repaired)]);
+        run(&[(100, after(0)), (10, after(1)), (10, after(2)), (60, healthy().after(&crashes))]);
 
-    let [_, (100, first), (_, end)] = &messages[..] else { panic!("{messages:?}") };
-    assert_eq!(first.subject, "PROBLEM: web failed on n1; web was down for 2s");
+    let [_, (100, first), (110, _), (_, end)] = &messages[..] else { panic!("{messages:?}") };
+    assert_eq!(first.subject, "PROBLEM: web failed on n1; web was down for 2.0s");
     assert_eq!(first.kind, Kind::Incident);
-    assert!(end.body.starts_with("Other failures since the last message: 1\n"), "{}", end.body);
+    assert!(end.body.contains("Impact: web was down for 4.0s, in 2 outages\n"), "{}", end.body);
 }
 
 #[test]
@@ -339,7 +343,7 @@ fn planned_work_is_silent() {
 
 #[test]
 fn a_service_that_never_came_up_is_not_resolved() {
-    let failed_start = Failure { impact: None, title: "start failed".into(), ..crash(0) };
+    let failed_start = Failure { title: "start failed".into(), ..lasting(crash(0)) };
     let failed = healthy().with(Code::OperationFailed, "web", "start failed on n1", []);
     let stuck = failed.down("web", Code::ResourceStopped).linked().after(&[failed_start]);
     let mut deleted = healthy();
@@ -397,7 +401,8 @@ fn the_alarms_of_the_last_release_end_when_nothing_is_wrong() {
 #[test]
 fn an_outage_during_a_backlog_is_not_called_hopeless() {
     let backlog = "rdb on n2: the relay log is not applied yet";
-    let outage = || fenced().down("db", Code::ResourceNotPromoted).after(&[power_loss(0)]);
+    let loss = [Failure { outages: vec![outage("db", 0, false)], ..power_loss(0) }];
+    let outage = || fenced().down("db", Code::ResourceNotPromoted).after(&loss);
     let of_node = |view| {
         let messages = run(&[(100, view)]).into_iter().map(|(_, message)| message);
         let bodies = messages.filter(|message| message.id == "node/n1").map(|message| message.body);

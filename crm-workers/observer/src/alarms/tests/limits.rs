@@ -17,7 +17,7 @@ fn a_repaired_failure_is_one_message() {
     let messages = run(&[(9000, repaired(&[crash(0)])), (100, healthy())]);
 
     let [(3, only)] = &messages[..] else { panic!("{messages:?}") };
-    assert_eq!(only.subject, "RECOVERED: web failed on n1; web was down for 2s");
+    assert_eq!(only.subject, "RECOVERED: web failed on n1; web was down for 2.0s");
     assert!(!only.body.contains("Cause:"), "{}", only.body);
     assert!(only.resolved && only.body.ends_with("then run 'crm resource cleanup web'\n"));
 }
@@ -30,92 +30,12 @@ fn a_failure_that_leaves_the_history_keeps_its_title() {
 }
 
 #[test]
-fn its_repetition_is_an_alarm_that_reports_only_a_lasting_outage() {
-    let crashes: Vec<Failure> = (0..7).map(|count| crash(count * 15)).collect();
-    let mut phases: Vec<_> = (1..=6).map(|count| (15, repaired(&crashes[..count]))).collect();
-    phases.push((100, repaired(&crashes).down("web", Code::ResourceStarting).busy()));
-    phases.push((9000, repaired(&crashes)));
-
-    assert_eq!(
-        play(&phases),
-        [
-            "3 service/web RECOVERED: web failed on n1; web was down for 2s",
-            "18 service/web WARNING: 2 times within 30 minutes, most recently: web failed on n1",
-            "150 service/web PROBLEM: web is down: web failed on n1",
-            "195 service/web WARNING: up again: web",
-            "1990 service/web RESOLVED: web is up; it was: web failed on n1",
-        ]
-    );
-}
-
-#[test]
-fn a_repetition_dates_from_the_first_failure_and_its_end_from_the_last() {
-    let crashes = [crash(0), crash(15)];
-    let messages = run(&[(15, repaired(&crashes[..1])), (9000, repaired(&crashes))]);
-
-    let [_, (_, repetition), (_, end)] = &messages[..] else { panic!("{messages:?}") };
-    assert!(repetition.body.contains(&format!("Since: {}", offset_time(0))), "{repetition:?}");
-    assert!(end.body.contains(&format!("Began: {}", offset_time(15))), "{end:?}");
-}
-
-#[test]
-fn a_warning_that_flaps_is_limited_and_a_new_outage_is_not() {
-    let low = healthy().with(Code::DiskLow, "n2", "low", []);
-    let mut phases = vec![[(50, low), (50, healthy())]; 50].concat();
-    phases.push((10, fenced().after(&[power_loss(5000)])));
-
-    let messages = play(&phases);
-
-    assert_eq!(
-        messages[6..],
-        [
-            "330 disk/n2 WARNING: low",
-            "360 disk/n2 WARNING: 4 times within 30 minutes, most recently: low",
-            "5000 node/n1 PROBLEM: n1 lost power; web was down for 2s",
-        ]
-    );
-}
-
-#[test]
 fn a_service_that_joins_a_group_is_not_called_deleted() {
     let mut grouped = healthy();
     grouped.service_mut("web").name = "site".into();
 
     let messages = play(&[(100, healthy().not_ready("web")), (100, grouped)]);
     assert!(messages[1].contains("web is now a part of site"), "{messages:?}");
-}
-
-#[test]
-fn a_repair_that_was_seen_does_not_become_unknown() {
-    let mut phases = vec![[(50, healthy().not_ready("web")), (50, healthy())]; 4].concat();
-    let until_repaired = play(&phases);
-
-    phases.push((300, healthy().standby("n2")));
-    assert_eq!(play(&phases), until_repaired);
-}
-
-#[test]
-fn a_repeated_warning_is_reported_once_it_lasts() {
-    let crashes = [crash(0), crash(15)];
-    let not_ready = || repaired(&crashes).not_ready("web");
-
-    let messages = play(&[
-        (15, repaired(&crashes[..1])),
-        (85, repaired(&crashes)),
-        (50, not_ready()),
-        (50, repaired(&crashes)),
-        (50, not_ready()),
-        (50, repaired(&crashes)),
-        (9000, not_ready()),
-    ]);
-
-    assert_eq!(
-        messages[2..],
-        [
-            "130 service/web WARNING: n2 is not ready for web",
-            "600 service/web WARNING: n2 is not ready for web",
-        ]
-    );
 }
 
 #[test]
@@ -170,5 +90,81 @@ fn a_step_of_the_clock_hides_no_failure() {
         let news = alarms.update(&View { now, ..repaired(&crashes[..count]) });
         labels.extend(news.messages.into_iter().map(|message| message.resolved));
     }
-    assert_eq!(labels, [true, false]);
+    assert_eq!(labels, [true, true]);
+}
+
+/// `web` crashes `count` times, once in each `period_s`. The watch sees it repaired each time.
+fn crash_loop(period_s: i64, count: usize) -> (Vec<Failure>, Vec<(i64, View)>) {
+    let crashes: Vec<Failure> = (0..).map(|number| crash(number * period_s)).take(count).collect();
+    let phases = (1..=count).map(|seen| (period_s, repaired(&crashes[..seen]))).collect();
+    (crashes, phases)
+}
+
+#[test]
+fn later_crashes_do_not_postpone_the_first_message() {
+    let (_, phases) = crash_loop(2, 60);
+
+    assert_eq!(
+        play(&phases),
+        ["10 service/web WARNING: web failed on n1; web was down for 12.0s, in 6 outages \
+          (6 times within 30 minutes)"]
+    );
+}
+
+#[test]
+fn a_crash_loop_is_reported_every_five_minutes_and_ends_with_the_sum_of_its_outages() {
+    let (crashes, mut phases) = crash_loop(8, 50);
+    phases.push((9000, repaired(&crashes)));
+
+    let messages = run(&phases);
+
+    let times = Vec::from_iter(messages.iter().map(|(time, message)| (*time, message.resolved)));
+    assert_eq!(
+        times,
+        [(3, true), (11, true), (26, false), (326, false), (626, false), (2192, true)]
+    );
+
+    let (_, end) = &messages[5];
+    assert!(end.body.contains(&format!("Began: {}", offset_time(0))), "{end:?}");
+    assert!(end.body.contains("Impact: web was down for 1m40s, in 50 outages"), "{end:?}");
+}
+
+#[test]
+fn a_lasting_outage_is_not_limited() {
+    let (crashes, mut phases) = crash_loop(15, 3);
+    phases.push((100, repaired(&crashes).down("web", Code::ResourceStarting).busy()));
+    phases.push((100, repaired(&crashes)));
+
+    assert_eq!(
+        play(&phases)[3..],
+        [
+            "105 service/web PROBLEM: web is down: web failed on n1 (3 times within 30 minutes)",
+            "150 service/web WARNING: up again: web (3 times within 30 minutes)",
+        ]
+    );
+}
+
+#[test]
+fn a_warning_that_flaps_stays_open() {
+    let low = healthy().with(Code::DiskLow, "n2", "low", []);
+    let phases = vec![[(50, low), (50, healthy())]; 50].concat();
+
+    assert_eq!(play(&phases)[4..], ["230 disk/n2 WARNING: low (3 times within 30 minutes)"]);
+}
+
+#[test]
+fn an_open_alarm_of_release_0_5_gets_its_end_and_no_repetition() {
+    let stored = r#"{"all":[{"subject":{"Disk":"n2"},"episode":{"since":0,"kind":"protection","title":"low",
+        "services":[],"proofs":[{"Member":"n2"}],"facts":[[{"Finding":["disk-low","n2",0]},0]],
+        "told":[{"Finding":["disk-low","n2",0]},{"NeedsPerson":"disk-low"}],"failure":null,"is_failure_untold":false,
+        "passed_over":0,"is_repeating":false,"is_resting":false},"ends":[],"beginnings":{},"was_repaired":false,
+        "last_message":30,"told_services":[],"told_operations":[]}],"known_failures":[],"inherited":[]}"#;
+    let mut alarms: Alarms = serde_json::from_str(stored).unwrap();
+    let low = healthy().with(Code::DiskLow, "n2", "low", []);
+
+    let runs = [(100, &low), (200, &low), (300, &healthy()), (310, &healthy())];
+    let news = runs.map(|(now, view)| alarms.update(&View { now, ..view.clone() }).messages);
+
+    let subjects = Vec::from_iter(news.iter().flatten().map(|message| &message.subject));
+    assert_eq!(subjects, ["RESOLVED: low"]);
 }

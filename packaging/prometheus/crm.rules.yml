@@ -85,7 +85,7 @@ groups:
           description: "Run 'crm cluster health' for the next step."
 
       - alert: CrmProtectionDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"protection-lost|node-not-ready|certificate-expired|certificate-expiring|maintenance-overdue|agent-missing|alert-failed|condition-warning|probe-failed|no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"protection-lost|node-not-ready|certificate-expiring|maintenance-overdue|agent-missing|alert-failed|condition-warning|probe-failed|no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
         for: 5m
         annotations:
           summary: "{{ $labels.job }} may not survive the next failure ({{ $labels.code }})"
@@ -98,7 +98,7 @@ groups:
           description: "Run 'crm cluster health' for a suggested timeout."
 
       - alert: CrmChosenRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|node-maintenance|node-avoided|service-unprotected|service-files-differ|protection-unknown|all-resources-stopped|all-nodes-standby|commit-unconfirmed|command-unfinished|resource-unmanaged|condition-notice"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|node-maintenance|node-avoided|service-unprotected|service-files-differ|certificate-expired|protection-unknown|all-resources-stopped|all-nodes-standby|commit-unconfirmed|command-unfinished|resource-unmanaged|condition-notice"})
         for: 4h
         annotations:
           summary: "{{ $labels.job }} has reported {{ $labels.code }} for 4 hours"

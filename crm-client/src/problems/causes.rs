@@ -116,6 +116,7 @@ impl<'a> Search<'a> {
         let subject = problem.subject.as_deref()?;
         match problem.code {
             Code::OperationFailed => self.behind_failed_start(problem),
+            Code::CertificateExpired => self.find(&[Code::CertificateExpiring], Some(subject)),
             Code::ProtectionLost => self.behind_exposure(subject),
             Code::ConditionWarning if problem.misses_peer() => self.behind_missed_peer(subject),
             Code::ResourceMultipleActive => self.unclean_host(self.leaves.get(subject)?),

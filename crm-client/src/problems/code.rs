@@ -125,10 +125,8 @@ codes! {
         "Because of a failure, the service would not survive the loss of a node.";
     NodeNotReady "node-not-ready" Warning Resource
         "A node that may have to start the resource lacks a program, file, user, interface, secret or disk for that.";
-    CertificateExpired "certificate-expired" Warning Resource
-        "A certificate in the configuration of nginx, Apache or HAProxy has expired, and no node has a valid one.";
     CertificateExpiring "certificate-expiring" Warning Resource
-        "Such a certificate is in the last tenth of its validity on a node.";
+        "A certificate in the configuration of nginx, Apache or HAProxy is in the last tenth of its validity, or past it.";
     ResourceLeftStopped "resource-left-stopped" Warning Resource
         "The resource is enabled and does not run, and is not started because of is-managed=false, or because of a maintenance that began after it had run.";
     ResourceProbing "resource-probing" Warning Resource
@@ -227,6 +225,8 @@ codes! {
         "It is not known whether a service would survive the loss of a node: a check has no result, a monitor is missing, or the latest change has not been simulated yet.";
     ServiceFilesDiffer "service-files-differ" Notice Resource
         "A configuration file or the version of the resource's program differs between the nodes.";
+    CertificateExpired "certificate-expired" Notice Resource
+        "A certificate in the configuration of nginx, Apache or HAProxy has expired, and no node has a valid one.";
     AllResourcesStopped "all-resources-stopped" Notice Cluster
         "The property stop-all-resources is set.";
     AllNodesStandby "all-nodes-standby" Notice Cluster

@@ -30,7 +30,7 @@ pub(super) fn check(
         defects.into_iter().partition(|defect| defect.check.need == Need::Alert);
     problems.extend(check_alerts(assessment, observed, &alert_defects));
     problems.extend(check_certificates(observed, &defects));
-    problems.extend(check_renewals(observed));
+    problems.extend(check_renewals(observed, &defects));
 
     if defects.is_empty() && differences.is_empty() {
         return problems;
@@ -145,8 +145,8 @@ fn check_certificates(observed: &Observed, defects: &[Defect<'_>]) -> Vec<Proble
     problems
 }
 
-/// Reports the certificates that are about to expire.
-fn check_renewals(observed: &Observed) -> Vec<Problem> {
+/// Reports the certificates that have to be renewed, unless that is already a defect of their node.
+fn check_renewals(observed: &Observed, defects: &[Defect<'_>]) -> Vec<Problem> {
     let mut problems = Vec::new();
 
     for (node, report) in &observed.reports {
@@ -155,6 +155,10 @@ fn check_renewals(observed: &Observed) -> Vec<Problem> {
             else {
                 continue;
             };
+
+            if defects.iter().any(|own| own.node == node && own.check.subject == check.subject) {
+                continue;
+            }
 
             let text = format!("on {node}, {statement}");
             let step = Step::manual("renew it on every node, and reload the server");

@@ -160,7 +160,7 @@ class Administrator:
                 # It explains an outage, but claims none.
                 certain = NEVER
             reports = self.evidence.double_runs if outage["kind"] == "ran-twice" else self.evidence.outages
-            reports.append(ReportedOutage(possible, certain))
+            reports.append(ReportedOutage(possible, certain, outage["kind"] == "unknown"))
 
     def follow_advice(self, problems: list[Problem], tried: set[str], *, is_outage: bool) -> bool:
         """Types the first advised command that has not been tried, and confirms its question. Returns whether there was one."""

@@ -54,6 +54,8 @@ class Step:
     is_served: bool = True
     can_serve: bool = True
     is_stop_wanted: bool = False
+    # A node ran both before and after the event.
+    has_coordinator: bool = True
     returned_at: float | None = None
     # When the rows were acknowledged that were first missed in this step.
     lost: set[float] = field(default_factory=set)
@@ -81,6 +83,7 @@ class ReportedOutage(NamedTuple):
 
     possible: Period
     certain: Period
+    is_unknown: bool = False
 
 
 class CopyReport(NamedTuple):

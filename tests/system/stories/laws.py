@@ -8,6 +8,8 @@ from .evidence import Evidence, Kind, Period, Step
 
 # Seconds that a client may need to notice that the service is back.
 RECONNECTION = 10.0
+# Seconds by which the bounds of an outage may miss those of the client, if a coordinator has recorded it.
+PRECISION = 2.0
 # Seconds of rows that even a healthy asynchronous replica may lack.
 IN_FLIGHT = 2.0
 # Seconds after which a warning has been sent, even by a node that has first waited for its peers.
@@ -193,17 +195,23 @@ def downtime(evidence: Evidence) -> Iterator[str]:
         return
 
     for gap in evidence.gaps():
-        seconds = range(round(gap.began), round(gap.ended))
-        unreported = sum(not any(outage.possible.has(second) for outage in evidence.outages) for second in seconds)
+        steps = [step for step in evidence.steps if step.began < gap.ended and gap.began + IN_FLIGHT < step.ended]
+        is_recorded = all(step.has_coordinator for step in steps)
+        reports = [outage.possible for outage in evidence.outages if not (is_recorded and outage.is_unknown)]
+
+        tenths = range(round(gap.began * 10), round(gap.ended * 10))
+        unreported = sum(not any(report.has(tenth / 10) for report in reports) for tenth in tenths) / 10
         step = evidence.step_at(gap.began + IN_FLIGHT)
-        if unreported > RECONNECTION and not step.is_stop_wanted:
-            yield f"the incidents lack {unreported} s of the outage of {len(seconds)} s after {step.name}"
+        if unreported > (PRECISION if is_recorded else RECONNECTION) and not step.is_stop_wanted:
+            yield f"the incidents lack {unreported:.1f} s of the outage of {gap.ended - gap.began:.1f} s after {step.name}"
 
-    for _, certain in evidence.outages:
-        if evidence.is_served_in(certain.began + GAP, certain.ended - GAP):
-            yield f"the client was served in the reported outage after {evidence.step_at(certain.began).name}"
+    for _, certain, _ in evidence.outages:
+        step = evidence.step_at(certain.began)
+        margin = PRECISION if step.has_coordinator else GAP
+        if evidence.is_served_in(certain.began + margin, certain.ended - margin):
+            yield f"the client was served in the reported outage after {step.name}"
 
-    for _, certain in evidence.double_runs:
+    for _, certain, _ in evidence.double_runs:
         if certain.began + GAP < certain.ended < evidence.split_brain_since and not any(map(certain.has, evidence.conflicts)):
             yield f"an incident has a double run after {evidence.step_at(certain.began).name}, but only one host had the address"
 

@@ -106,7 +106,9 @@ class Player:
         self.cues.append(cue)
         self.events.append(event)
         self.accept_risks(event, step)
+        were_running = self.situation.running
         event.apply(self.situation, cue.role)
+        step.has_coordinator = bool(were_running & self.situation.running)
         step.can_serve = self.situation.can_serve()
         step.is_stop_wanted = self.situation.is_stop_wanted()
 

@@ -92,14 +92,16 @@ impl Host<'_> {
 
         let left = validity.end.duration_since(Timestamp::now());
         let date = validity.end.strftime("%Y-%m-%d");
-        if left.is_negative() {
-            let reason = format!("the certificate {subject} expired on {date}");
-            return self.add(Need::Certificate, &subject, Outcome::Absent(reason));
-        }
+        let verb = if left.is_negative() { "expired" } else { "expires" };
+        let reason = format!("the certificate {subject} {verb} on {date}");
 
-        self.add(Need::Certificate, &subject, Outcome::Present(String::new()));
+        let outcome = match left.is_negative() {
+            true => Outcome::Absent(reason.clone()),
+            false => Outcome::Present(String::new()),
+        };
+        self.add(Need::Certificate, &subject, outcome);
+
         if left < validity.end.duration_since(validity.start) / 10 {
-            let reason = format!("the certificate {subject} expires on {date}");
             self.add(Need::Renewal, &subject, Outcome::Absent(reason));
         }
     }
@@ -251,8 +253,8 @@ mod tests {
             absences(&format!("ssl_certificate {path};"))
         };
         let expired = format!("the certificate {path} expired on 2020-03-01");
-        assert_eq!(absences_if_it_ends_in(2020), [expired]);
-        assert_eq!(absences(&format!("bind :443 ssl crt {path} alpn h2")).len(), 1);
+        assert_eq!(absences_if_it_ends_in(2020), [expired.clone(), expired]);
+        assert_eq!(absences(&format!("bind :443 ssl crt {path} alpn h2")).len(), 2);
         assert!(absences_if_it_ends_in(2200).is_empty());
 
         // It has been valid since 1975.

@@ -99,12 +99,17 @@ impl<'s, 'a> Signs<'s, 'a> {
 
         let is_on_host = |at: &&usize| hosts.contains(self.log.facts[**at].subject());
         let on_hosts = own.iter().chain(conditions).filter(is_on_host);
-        let absences = hosts.iter().filter_map(|host| self.of_node(host, coordinator, period));
-        let candidates = on_hosts.filter_map(|at| self.of_resource(*at)).chain(absences);
+        let mut candidates = Vec::from_iter(on_hosts.filter_map(|at| self.of_resource(*at)));
+
+        // A failed check after a restart reaches back to that, but has not begun the interruption.
+        let first = candidates.iter().map(|onset| onset.sign).min();
+        candidates
+            .retain(|onset| Some(onset.sign) == first || !self.log.facts[onset.sign].is_unserved());
+        candidates.extend(hosts.iter().filter_map(|host| self.of_node(host, coordinator, period)));
 
         // The hosts may be unknown, or be guests of the nodes that report.
         let elsewhere = || own.iter().find_map(|at| self.of_resource(*at));
-        candidates.min_by_key(|onset| onset.from).or_else(elsewhere)
+        candidates.into_iter().min_by_key(|onset| onset.from).or_else(elsewhere)
     }
 
     /// The onset for a condition, a failed operation or a stop.

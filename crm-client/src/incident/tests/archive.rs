@@ -30,8 +30,9 @@ pub fn in_stages_with(story: &Story, times: &[u64], cib_at: impl Fn(u64) -> Elem
 
 #[test]
 fn a_checkpoint_changes_neither_the_incidents_nor_the_availability() {
-    let (mut stranded, mut failed) = (Story::new(), Story::new());
-    stranded.state(Code::ServiceDown, 100_000, 700_000);
+    let (mut stranded, mut failed) = (Story::recorded(), Story::new());
+    stranded.record(100_000, "n1", "mail", "stuck", "");
+    stranded.record(700_000, "n1", "mail", "up", "n2");
     failed.fail(60_000, "monitor", "mail", "n2", 0);
     failed.request(700_000, "start");
     let facts = |it: Analysis| {

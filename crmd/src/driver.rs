@@ -354,6 +354,10 @@ impl Driver {
             return Ok(None);
         }
 
+        for lapse in self.parts.checks.take_lapses(&self.controller.local_name()) {
+            self.step(Input::Share(Box::new(lapse)))?;
+        }
+
         self.report_troubles()?;
         Ok(self.parts.checks.answers().map(Input::Answers))
     }

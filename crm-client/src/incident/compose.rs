@@ -369,10 +369,8 @@ impl<'a> Parts<'_, 'a> {
                     unknown.push(format!("Whether revision {} stopped the service instead: the same transition answered it.", words::some(rivals)));
                 }
             }
-            Cause::OperationFailed { node, resource, output, reason, .. } => {
-                if output.is_empty() && reason.is_empty() {
-                    unknown.push(format!("Why {resource} failed: the history has no output of its agent. See the service's own log on {node}."));
-                }
+            Cause::OperationFailed { node, resource, output, reason, .. } if output.is_empty() && reason.is_empty() => {
+                unknown.push(format!("Why {resource} failed: the history has no output of its agent. See the service's own log on {node}."));
             }
             Cause::Attribute { .. } | Cause::Ticket => evidence.push(format!("{}.", fact.text)),
             Cause::Unknown if fact.is(Code::TransitionBegun) && fact.causes.is_empty() => {

@@ -32,6 +32,7 @@ pub fn incidents(
         let Origin::Event(sign) = *origin else { continue };
         let incident = match log.facts[sign].kind.as_str() {
             "service" | "record" => of_state(log, catalog, sign, None, outages_of(origin)),
+            _ if log.facts[sign].is(Code::Lapse) => of_lapse(&log.facts[sign], outages_of(origin)),
             _ => of_outages(log, sign, outages_of(origin)),
         };
         all.insert(*origin, incident);
@@ -106,6 +107,17 @@ fn of_state(
         incident.ended_ms = last.map(|at| log.facts[at].time);
     }
     incident
+}
+
+fn of_lapse(lapse: &Event, outages: Vec<Outage>) -> Incident {
+    let cause = Cause::Condition {
+        node: lapse.node.clone(),
+        resource: lapse.resource.clone(),
+        reason: format!("it briefly failed its check: {}", lapse.reason),
+    };
+    let began_ms = outages.first().map_or(lapse.time_ms, |outage| outage.began.earliest_ms);
+
+    Incident { class: Class::Minor, ..failure(compose::id(lapse), cause, began_ms, outages) }
 }
 
 fn of_outages(log: &Log<'_>, sign: usize, outages: Vec<Outage>) -> Incident {

@@ -54,7 +54,7 @@ pub struct Incident {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "IncidentClass")]
 pub enum Class {
-    /// A short silence, a degraded resource, or the end of a daemon that has disturbed nothing.
+    /// A short silence of a node or a service, a degraded resource, or the end of a daemon that has disturbed nothing.
     Minor,
     /// An administrator's action has interrupted a service, or fenced a node.
     Planned,

@@ -337,6 +337,8 @@ fn state_event(
     let mut text = format!("{} {verb} {}", some(&services), status.words());
     if status == Status::Up {
         text = format!("{text} on {}", some(nodes));
+    } else if !term.is_quorate {
+        text += " in this partition, which has no quorum";
     }
 
     Event {

@@ -10,6 +10,8 @@ mod watch;
 
 use std::collections::BTreeMap;
 
+use crm_api::event::Code;
+use crm_api::proto::Event;
 use crm_core::cib::Version;
 use crm_core::rules::Moment;
 use crmd_core::controller::Controller;
@@ -21,7 +23,7 @@ use crate::panics;
 pub(super) use requests::try_url;
 use requests::{Asker, Reply};
 use survey::{Carriers, Survey};
-use watch::Watch;
+use watch::{Lapse, Watch};
 
 /// The result of background work.
 enum Done {
@@ -55,6 +57,8 @@ pub struct Checks {
     last_number: u64,
     /// The CIB has checks, or an answer of this node that may have to be withdrawn.
     has_answers: bool,
+    /// The lapses that have not been shared yet, by subject.
+    lapses: BTreeMap<String, Lapse>,
 }
 
 impl Default for Checks {
@@ -71,6 +75,7 @@ impl Default for Checks {
             entries: BTreeMap::new(),
             last_number: 0,
             has_answers: false,
+            lapses: BTreeMap::new(),
         }
     }
 }
@@ -131,15 +136,17 @@ impl Checks {
                 Some(true)
             }
             Done::Request(number, asker, reply) => {
-                let Some(entry) = self.entries.values_mut().find(|entry| entry.number == number)
+                let mut entries = self.entries.iter_mut();
+                let Some((subject, entry)) = entries.find(|(_, entry)| entry.number == number)
                 else {
                     return Some(false);
                 };
                 entry.asker = Some(asker);
 
                 let before = entry.watch.answer();
-                entry.watch.on_reply(reply);
-                Some(entry.watch.answer() != before)
+                self.lapses
+                    .extend(entry.watch.on_reply(reply).map(|lapse| (subject.clone(), lapse)));
+                Some(entry.watch.answer() != before || !self.lapses.is_empty())
             }
         }
     }
@@ -174,6 +181,17 @@ impl Checks {
     /// Whether an address has regained its carrier since the last call.
     pub(super) fn take_regained_carrier(&mut self) -> bool {
         std::mem::take(&mut self.has_regained_carrier)
+    }
+
+    /// The events for the lapses on this node since the last call.
+    pub(super) fn take_lapses(&mut self, node: &str) -> Vec<Event> {
+        let event = |(resource, Lapse { length_s, reason })| {
+            let text =
+                format!("{resource} on {node} did not answer for up to {length_s}s: {reason}");
+            let duration_ms = u64::from(length_s) * 1000;
+            Event { resource, reason, duration_ms, ..Event::new(Code::Lapse, node, text) }
+        };
+        std::mem::take(&mut self.lapses).into_iter().map(event).collect()
     }
 
     /// What is wrong at present.

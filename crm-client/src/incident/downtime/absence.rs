@@ -123,6 +123,12 @@ impl<'l, 'a> Nodes<'l, 'a> {
         last_sign.min(stopped_at).max(time)
     }
 
+    /// When a node did not run, as a union. Only the pauses that have ended in a period count.
+    pub fn pauses(&self, node: &str, period: Span) -> Vec<Span> {
+        let pauses = self.events(node, Code::Paused, period);
+        spans::union(pauses.iter().map(|(_, pause)| (pause.began(), pause.time)))
+    }
+
     /// Whether a pause was one of the whole machine, and long enough for the node to be lost.
     pub fn is_freeze(&self, pause: &Fact<'_>) -> bool {
         let period = (pause.began(), pause.latest() + REPLACEMENT_MS);
@@ -379,14 +385,15 @@ impl<'l, 'a> Nodes<'l, 'a> {
     }
 
     /// The absence of a node whose loss nobody has recorded, because `observers` were not running then. `reaction` is the
-    /// event in which they give it up; without one, they are still waiting for it.
+    /// event in which they give it up; without one, they have waited for it until `time`.
     pub fn of_unseen(
         &self,
         observers: &[String],
         node: &str,
         reaction: Option<usize>,
+        time: u64,
     ) -> Option<Absence> {
-        let time = reaction.map_or(self.log.now, |at| self.log.facts[at].time);
+        let time = reaction.map_or(time.min(self.log.now), |at| self.log.facts[at].time);
         let first_start = self.start_of_strangers(observers, node, time)?;
         let start = &self.log.facts[first_start];
         let absence = |from, sign| Absence::new(from, sign, start);

@@ -124,11 +124,10 @@ impl<'a> Interruption<'_, 'a> {
         let first = &self.entries[0];
         let log = self.signs.log;
 
-        // Between two terms, there may have been no coordinator.
-        let recorded_from = first.time.saturating_sub(LAG_MS);
-        let is_same_term = first.term.is_some() && before.term == first.term;
-        let from = if is_same_term { recorded_from } else { before.time };
-        let period = (from.min(recorded_from).max(self.not_before), self.end());
+        // A state that was derived from a history of release 0.5 can be much later than its cause.
+        let recently = first.time.saturating_sub(LAG_MS);
+        let from = if first.term.is_some() { recently } else { before.time.min(recently) };
+        let period = (from.max(self.not_before), self.end());
 
         let coordinator = first.record.map(|record| &log.facts[record].event.node);
         let onset = self.signs.onset(self.service, &before.nodes, coordinator, period)?;
@@ -194,7 +193,7 @@ impl<'a> Interruption<'_, 'a> {
             for pair in periods.windows(2) {
                 let [(entry, span), (next, _)] = pair else { continue };
                 let is_before_trouble = first_fault.is_none_or(|time| time >= span.1);
-                let is_shut_down = entry.status == Status::Down && entry.term != next.term;
+                let is_shut_down = entry.status.is_outage() && entry.term != next.term;
                 pauses
                     .extend((is_shut_down && is_before_trouble && is_long(span)).then_some(*span));
             }
@@ -207,15 +206,23 @@ impl<'a> Interruption<'_, 'a> {
         own.filter(|at| self.signs.is_fault(*at))
     }
 
+    /// The first record that the service was stuck in a stretch, if its coordinator has seen that last.
+    fn stuck(&self, stretch: Span) -> Option<usize> {
+        let Signs { log, nodes, .. } = *self.signs;
+
+        self.periods().into_iter().find_map(|(entry, (from, until))| {
+            let record = entry.record.filter(|_| entry.status == Status::Stuck)?;
+            let coordinator = entry.term.map(|term| log.facts[term].subject());
+            let seen_until = coordinator.map_or(OPEN, |node| nodes.alive_until(node, entry.time));
+
+            let end = stretch.1.min(until).min(seen_until).min(log.now);
+            (end.saturating_sub(stretch.0.max(from)) >= STUCK_MS).then_some(record)
+        })
+    }
+
     /// The gap for a stretch, unless all has gone as planned in it.
     fn unplanned(&self, span: Span, onset: Option<Onset>, whole: Span) -> Option<Gap<'a>> {
-        let now = self.signs.log.now;
-        let stuck = self.periods().into_iter().find(|(entry, (from, until))| {
-            let length = span.1.min(*until).min(now).saturating_sub(span.0.max(*from));
-            entry.status == Status::Stuck && length >= STUCK_MS
-        });
-        let stuck = stuck.and_then(|(entry, _)| entry.record);
-
+        let stuck = self.stuck(span);
         let is_first = span.0 == whole.0;
         let onset = onset.filter(|_| is_first);
         let failure = onset.filter(|onset| self.signs.follows_failure(onset.sign));

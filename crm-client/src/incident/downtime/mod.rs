@@ -56,6 +56,7 @@ impl<'a> Downtime<'a> {
         let (mut gaps, inherited_ends) = interruptions::find(&signs, timelines);
 
         gaps.extend(unseen::on_impaired_nodes(log, nodes, timelines, &gaps));
+        gaps.extend(unseen::lapses(log, catalog, timelines));
         gaps.extend(unseen::double_runs(log, catalog, timelines));
         gaps.extend(stalls::find(log, catalog, nodes, timelines));
         Downtime { gaps, inherited_ends }

@@ -154,7 +154,7 @@ impl<'s, 'a> Signs<'s, 'a> {
         let reactions = [Code::FencingNeeded].into_iter().chain(ENDINGS).flat_map(events);
         let reaction = reactions.min();
         let observers = coordinator.map_or(&[][..], std::slice::from_ref);
-        let unseen = nodes.of_unseen(observers, node, reaction);
+        let unseen = nodes.of_unseen(observers, node, reaction, period.1);
         let unseen = unseen.filter(|_| !self.catalog.is_remote(node));
 
         let absence = absences.into_iter().chain(unseen).min_by_key(|absence| absence.from)?;

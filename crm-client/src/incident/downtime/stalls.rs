@@ -80,7 +80,7 @@ impl<'r, 'a> Replication<'r, 'a> {
             }
         }
 
-        let primaries = timelines.stays(catalog.parts[part].service, |status| status == Status::Up);
+        let primaries = timelines.stays(catalog.parts[part].service, Status::may_serve);
         Replication { log, catalog, nodes, part, primaries, suspensions, starts }
     }
 

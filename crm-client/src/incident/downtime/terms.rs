@@ -8,7 +8,7 @@ use crm_serving::record::Status;
 
 use super::absence::Nodes;
 use crate::incident::log::Log;
-use crate::incident::spans::OPEN;
+use crate::incident::spans::{self, OPEN, Span};
 
 /// The sides of a partition begin their terms at most this far apart.
 const SKEW_MS: u64 = 10_000;
@@ -24,8 +24,10 @@ pub struct Term<'a> {
     pub records: Vec<usize>,
     /// When its coordinator was in the next term, or was last known to run.
     pub until: u64,
-    /// Before this time, the record of another side counts instead. It is `OPEN` if that is so for the whole term.
-    pub counts_from: u64,
+    /// When the record of another side counts instead.
+    pub overruled: Option<Span>,
+    /// When its coordinator did not run.
+    pub pauses: Vec<Span>,
     began: u64,
     members: &'a [String],
     is_quorate: bool,
@@ -72,7 +74,8 @@ pub fn find<'a>(log: &Log<'a>, nodes: &Nodes<'_, 'a>) -> Vec<Term<'a>> {
                 coordinator: fact.subject(),
                 records: Vec::from_iter(is_record.then_some(at)),
                 until: OPEN,
-                counts_from: 0,
+                overruled: None,
+                pauses: Vec::new(),
                 began: fact.observed(),
                 members: if is_record { &log.merged.recorders } else { &fact.event.nodes },
                 is_quorate: is_record || fact.action == Event::QUORATE,
@@ -84,37 +87,41 @@ pub fn find<'a>(log: &Log<'a>, nodes: &Nodes<'_, 'a>) -> Vec<Term<'a>> {
     for number in 0..terms.len() {
         let term = &terms[number];
         let next = terms[number + 1..].iter().find(|later| later.has_member(term.coordinator));
-        terms[number].until = next.map_or(OPEN, |next| next.began).min(term.alive_until);
+        let until = next.map_or(OPEN, |next| next.began).min(term.alive_until);
+
+        terms[number].pauses = nodes.pauses(term.coordinator, (term.began + 1, until));
+        terms[number].until = until;
     }
     for number in 0..terms.len() {
-        terms[number].counts_from = counts_from(log, &terms, number);
+        terms[number].overruled = overruled(log, &terms, number);
     }
     terms
 }
 
-/// Until when better sides overrule a term.
-fn counts_from(log: &Log<'_>, terms: &[Term<'_>], number: usize) -> u64 {
+/// When better sides overrule a term.
+fn overruled(log: &Log<'_>, terms: &[Term<'_>], number: usize) -> Option<Span> {
     let term = &terms[number];
     let near = terms.iter().enumerate().skip(number.saturating_sub(MAX_RIVALS));
 
-    let mut overruled_until = 0;
+    let mut better = Vec::new();
     for (position, rival) in near.take(2 * MAX_RIVALS).filter(|(_, other)| other.is_beside(term)) {
         let reunion = terms[number.max(position)..].iter().find(|later| {
             later.has_member(term.coordinator) && later.has_member(rival.coordinator)
         });
         let reunited_at = reunion.map_or(OPEN, |reunion| reunion.began);
 
-        // The better side has quorum, has not been fenced, and has been serving.
+        // The better side has quorum, has not been fenced or paused, and has been serving.
+        let shared = (term.began.max(rival.began), term.until.min(rival.until));
         let rank = |side: &Term<'_>| {
             let survived_until = side.alive_until.min(reunited_at);
-            let size = side.members.len();
-            (side.is_quorate, survived_until, side.serving(log), size, Reverse(side.first))
+            let paused_ms = spans::total(spans::within(&side.pauses, shared));
+            let extent = (side.serving(log), side.members.len(), Reverse(side.first));
+            (side.is_quorate, survived_until, paused_ms < SKEW_MS, extent)
         };
-        if rank(rival) > rank(term) {
-            overruled_until = overruled_until.max(rival.until);
-        }
+        better.extend((rank(rival) > rank(term)).then_some(rival));
     }
 
-    let is_overruled = overruled_until > 0 && overruled_until.saturating_add(SKEW_MS) >= term.until;
-    if is_overruled { OPEN } else { overruled_until }
+    let from = better.iter().map(|rival| rival.began).min()?.saturating_sub(SKEW_MS);
+    let until = better.iter().map(|rival| rival.until).max()?;
+    Some((from, if until.saturating_add(SKEW_MS) >= term.until { OPEN } else { until }))
 }

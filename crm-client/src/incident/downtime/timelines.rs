@@ -11,7 +11,7 @@ use super::terms::{self, Term};
 use crate::incident::archive::Index;
 use crate::incident::log::Log;
 use crate::incident::services::Catalog;
-use crate::incident::spans::{OPEN, Span};
+use crate::incident::spans::{self, OPEN, Span};
 use crate::incident::types::OutageKind;
 
 /// A service that is renamed appears under its new name within this time.
@@ -126,17 +126,24 @@ impl<'a> Timelines<'a> {
         }
 
         for (service, mut entries) in own {
-            let overruled = entries.partition_point(|entry| entry.time < term.counts_from);
-            let until = term.until.min(term.counts_from);
-            let stays = stays(&entries[..overruled], until, |status| status == Status::Up);
-            self.overruled.entry(service).or_default().extend(stays);
-
-            // What the term has recorded by then begins to count when the better side ends.
-            if term.counts_from != OPEN {
-                entries.drain(..overruled.saturating_sub(1));
-                entries[0].time = entries[0].time.max(term.counts_from);
+            let Some((from, until)) = term.overruled else {
                 self.entries.entry(service).or_default().append(&mut entries);
+                continue;
+            };
+
+            let is_up = |status| status == Status::Up;
+            for stay in stays(&entries, until.min(term.until), is_up) {
+                let overruled = Vec::from_iter(spans::within(&[stay.span], (from, until)));
+                let parts = spans::without(&overruled, &term.pauses).into_iter();
+                let parts = parts.map(|span| Stay { span, nodes: stay.nodes.clone(), ..stay });
+                self.overruled.entry(service).or_default().extend(parts);
             }
+
+            // What the term has recorded meanwhile begins to count when the better side ends.
+            let resumed = entries.iter().rfind(|entry| entry.time < until && until != OPEN);
+            let resumed = resumed.map(|entry| Entry { time: until, ..entry.clone() });
+            entries.retain(|entry| !(from..until).contains(&entry.time));
+            self.entries.entry(service).or_default().extend(resumed.into_iter().chain(entries));
         }
     }
 

@@ -91,6 +91,27 @@ pub fn on_impaired_nodes<'a>(
     found
 }
 
+/// When the only instance of a service did not answer, for less than the timeout of its check.
+pub fn lapses<'a>(log: &Log<'a>, catalog: &Catalog, timelines: &Timelines<'a>) -> Vec<Gap<'a>> {
+    let mut stays: BTreeMap<usize, Vec<Stay<'a>>> = BTreeMap::new();
+    let mut found = Vec::new();
+
+    for (at, lapse) in log.facts.iter().enumerate().filter(|(_, fact)| fact.is(Code::Lapse)) {
+        let Some(service) = catalog.service_of(&lapse.resource, lapse.time) else { continue };
+        let own =
+            stays.entry(service).or_insert_with(|| timelines.stays(service, Status::may_serve));
+        let span = (lapse.time.saturating_sub(lapse.duration), lapse.time);
+
+        let host = BTreeSet::from([lapse.subject()]);
+        for stay in own.iter().filter(|stay| stay.nodes == host) {
+            let gap = |span| Gap::new(service, OutageKind::Down, span, at);
+            let shared = spans::within(&[span], stay.span).next().map(gap);
+            found.extend(shared.map(|gap| Gap { from: host.clone(), to: host.clone(), ..gap }));
+        }
+    }
+    found
+}
+
 /// When a service ran on more nodes than it may: on both sides of a partition, or where the scheduler has found that.
 pub fn double_runs<'a>(
     log: &Log<'a>,

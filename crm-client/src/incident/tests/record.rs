@@ -316,3 +316,74 @@ fn a_primitive_has_no_history_of_its_own_while_it_is_in_a_group() {
 
     assert_eq!(story.periods("vm"), ["0 Up n1", "20 Unknown", "200 Up n2"]);
 }
+
+#[test]
+fn a_stop_of_the_whole_cluster_is_planned_however_long_it_lasts() {
+    let mut story = Story::recorded();
+    story.record(60_000, "n1", "mail", "down", "");
+    story.commit_for(60_000, "stop");
+    story.record(60_200, "n1", "mail", "stuck", "");
+    for node in ["n1", "n2", "n3"] {
+        story.by(node).add(61_000, Code::Stopped, node, &[]);
+        story.start(90_000, node, "orderly");
+    }
+    story.by(ALL).term(91_000, "n1", true);
+    story.record(91_000, "n1", "mail", "down", "");
+    story.commit_for(92_000, "start");
+    story.record(92_100, "n1", "mail", "up", "n2");
+
+    assert_eq!(story.only().class, Class::Planned);
+}
+
+#[test]
+fn an_earlier_fault_that_has_spared_a_service_does_not_date_its_outage() {
+    let (mut story, loss) = Story::without_n1();
+    story.fail(20_000, "monitor", "vm", "n1", 0);
+    let plan = story.fence(63_000, "n1", loss);
+    story.op(65_500, "start", "vm", "n2", plan);
+    story.record(65_500, "n2", "vm", "up", "n2");
+
+    assert_eq!(story.periods("vm"), ["0 Up n1", "59 Down", "65 Up n2"]);
+}
+
+#[test]
+fn a_blackout_counts_although_the_service_is_started_without_a_confirmation() {
+    let mut story = Story::recorded();
+    story.boot(300_000, "n2", "reset", 200_000);
+    story.term(301_000, "n2", true);
+    story.record(301_000, "n2", "vm", "probing", "");
+    story.record(321_000, "n2", "vm", "down", "");
+    story.op(322_000, "start", "vm", "n2", 0);
+    story.record(322_000, "n2", "vm", "up", "n2");
+
+    story.boot(330_000, "n1", "reset", 225_000);
+    story.by("n1 n2").add(331_000, Code::Joined, "n1", &[]);
+
+    assert_eq!(story.periods("vm"), ["0 Up n1", "225 Down", "322 Up n2"]);
+}
+
+#[test]
+fn the_record_of_a_paused_side_does_not_count() {
+    let pause = |story: &mut Story, node: &'static str, from: u64, until: u64| {
+        let pause = story.by(node).add(until, Code::Paused, node, &[]);
+        pause.duration_ms = until - from;
+        pause.interval_ms = TIMEOUT;
+    };
+
+    let mut story = Story::recorded();
+    story.by("n1").lose(60_000, "n2");
+    story.term(63_000, "n1", true);
+    story.record(63_000, "n1", "vm", "up", "n1");
+
+    pause(&mut story, "n2", 60_000, 100_000);
+    story.term(100_200, "n2", true);
+    story.record(100_200, "n2", "vm", "down", "");
+    story.op(101_000, "start", "vm", "n2", 0);
+    story.record(101_000, "n2", "vm", "up", "n2");
+
+    pause(&mut story, "n1", 80_000, 150_000);
+    story.by("n1 n2").term(150_000, "n1", true);
+    story.record(150_000, "n1", "vm", "up", "n2");
+
+    assert_eq!(story.periods("vm"), ["0 Up n1", "79 Down", "101 Up n2"]);
+}

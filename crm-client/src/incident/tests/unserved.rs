@@ -211,3 +211,15 @@ fn an_address_is_down_while_the_instance_beside_it_does_not_answer() {
     assert_eq!(outage.service, "vip");
     assert!(outage.at_least_ms >= 8000 && outage.at_most_ms <= 13_500, "{outage:?}");
 }
+
+#[test]
+fn a_lapse_is_minor_and_counts_as_downtime() {
+    let mut story = Story::recorded();
+    story.report_no_answer(60_000, Code::Lapse);
+    story.entries.last_mut().unwrap().event.duration_ms = 7000;
+
+    let incident = story.only();
+    assert_eq!(incident.class, Class::Minor);
+    assert_eq!(incident.impact, "web may have been unreachable for up to 7.0s");
+    assert_eq!(story.periods("web"), ["0 Up n1", "53 Down", "60 Up n1"]);
+}

@@ -116,6 +116,7 @@ impl<'a> Tracer<'_, 'a> {
             | Code::ConditionEnded
             | Code::ServiceDown
             | Code::ServiceDegraded
+            | Code::Lapse
             | Code::TermBegun
             | Code::ServiceState
             | Code::ServiceRestated

@@ -31,6 +31,8 @@ const DEFERRED_S: i64 = 600;
 const UP_AGAIN_S: i64 = 5;
 /// The deadline for the loss of a node or an outage. Any other failure has that of a warning.
 const URGENT_S: i64 = 10;
+/// The limit on the updates of a repeating alarm does not delay an outage that has lasted this long.
+const OUTAGE_S: i64 = 20;
 /// What comes back within this time is a repetition.
 pub const REPETITION_S: i64 = 1800;
 const MAX_OCCURRENCES: usize = 3;
@@ -218,7 +220,7 @@ impl Alarm {
         let mut facts = facts::of(&self.subject, cause, view, self.is_open());
         facts.extend(self.services_up_again(view));
         let has_new_fact = self.follow(&facts, view.now, timer);
-        let has_new_failure = self.is_failure_due(true, view, timer);
+        let has_new_failure = self.is_failure_due(cause, view, timer);
         if !has_new_fact && !has_new_failure {
             return None;
         }
@@ -284,7 +286,7 @@ impl Alarm {
 
         // An end that is near reports the services too.
         let is_end_near = is_right && view.is_settled() && may_end && !self.episode.is_repeating;
-        let is_due = self.is_failure_due(false, view, timer) || has_new_fact && !is_end_near;
+        let is_due = self.is_failure_due(cause, view, timer) || has_new_fact && !is_end_near;
         if !is_due {
             return None;
         }
@@ -292,9 +294,12 @@ impl Alarm {
 
         let account = self.account(cause, view);
         let (label, text) = match verdict {
-            Verdict::Unobserved(reason) => (Label::Unknown, text::unobserved(&account, reason)),
+            Verdict::Unobserved(reason) if account.up_again.is_empty() => {
+                (Label::Unknown, text::unobserved(&account, reason))
+            }
             _ => (Label::Warning, text::improved(&account)),
         };
+        facts.retain(|current| current.fact != Fact::Unobserved || label == Label::Unknown);
         self.episode.told = facts.into_iter().map(|current| current.fact).collect();
         Some(self.send(label, text, cause, view))
     }
@@ -376,15 +381,20 @@ impl Alarm {
         last_message.is_none_or(|sent| timer.has_lasted(sent, UPDATE_PAUSE_S))
     }
 
-    /// While something `is_wrong`, the loss of a node and an outage do not wait for their deadline.
-    fn is_failure_due(&self, is_wrong: bool, view: &View, timer: &mut Timer) -> bool {
+    /// While something is wrong, the loss of a node and an outage do not wait for their deadline.
+    fn is_failure_due(&self, cause: &Cause, view: &View, timer: &mut Timer) -> bool {
         let Some(deadline) = self.episode.deadline else { return false };
         let failure = self.failure(view);
         let is_of_node = failure.is_some_and(|failure| !failure.nodes.is_empty());
         let has_impact = failure.is_some_and(|failure| !failure.outages.is_empty());
 
-        let is_due = is_wrong && (is_of_node || has_impact) || timer.has_lasted(deadline, 0);
-        is_due && (is_of_node && has_impact || self.has_paused(timer))
+        let down_since = cause.down.iter().filter_map(|name| view.service(name)?.since).min();
+
+        let is_urgent = cause.is_active() && (is_of_node || has_impact);
+        let is_due = is_urgent || timer.has_lasted(deadline, 0);
+        let is_unlimited = is_of_node && has_impact
+            || down_since.is_some_and(|since| timer.has_lasted(since, OUTAGE_S));
+        is_due && (is_unlimited || self.has_paused(timer))
     }
 
     fn failure<'a>(&self, view: &'a View) -> Option<&'a Failure> {

@@ -85,7 +85,9 @@ fn failure(incident: &Incident) -> Option<Failure> {
     };
     Some(Failure {
         ids: [&incident.id].into_iter().chain(&incident.aliases).cloned().collect(),
-        began: seconds(incident.began_ms),
+        began: seconds(
+            outages().fold(incident.began_ms, |time, own| time.min(own.began.latest_ms)),
+        ),
         interrupted_by: outages().map(|outage| seconds(outage.began.latest_ms)).min(),
         ended: incident.ended_ms.map(seconds),
         title: title(incident),

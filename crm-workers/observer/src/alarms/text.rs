@@ -168,6 +168,7 @@ pub fn improved(account: &Account<'_>) -> Text {
         ("Affected", account.states()),
         ("Since", account.since.map(offset_time)),
         ("It was", beyond(&subject, [account.title.into()])),
+        ("Impact", beyond(&subject, account.impact())),
         (
             "The cluster",
             Some(format!("keeps this alarm open until everything has stayed right{length}")),
@@ -348,7 +349,7 @@ fn doing(activity: Activity) -> Option<&'static str> {
         Activity::Fencing => {
             Some("makes sure that the node runs nothing, and then recovers by itself")
         }
-        Activity::Recovering => Some("is recovering by itself"),
+        Activity::Recovering => Some("is trying to recover it"),
         Activity::Repairing => Some("is repairing this by itself"),
         Activity::Blocked => Some("cannot continue by itself"),
         Activity::None => None,

@@ -131,6 +131,9 @@ codes! {
     Condition = "condition", "condition", false;
     /// It no longer reports that condition.
     ConditionEnded = "condition-ended", "condition", false;
+    /// `resource` on `node` answers its check again after up to `duration_ms`, which was too short to count as a failure.
+    /// `reason` is what was wrong.
+    Lapse = "lapse", "condition", false;
     /// The coordinator `node` begins a term of its record of the services, with the members in `nodes`. `action` is
     /// [`QUORATE`](crate::proto::Event::QUORATE) if they have quorum. That was so `interval_ms` before this event.
     TermBegun = "term-begun", "record", false;

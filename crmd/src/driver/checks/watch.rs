@@ -16,6 +16,16 @@ const HOST_INTERVAL_S: u32 = 2;
 const CLIENT_INTERVAL_S: u32 = 30;
 /// The interval until the first answer after a start.
 const FIRST_INTERVAL_S: u32 = 1;
+/// A good answer that comes so long after the previous one is late, unless the check is always slow.
+const LATE_S: u32 = 5;
+
+/// A silence that has ended before it counted as a failure.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Lapse {
+    /// The time between the good answers before and after it, rounded up.
+    pub length_s: u32,
+    pub reason: String,
+}
 
 pub struct Watch {
     duty: Duty,
@@ -23,6 +33,8 @@ pub struct Watch {
     grace_s: Option<u32>,
     /// The ticks since the last good answer, or since the beginning.
     silent_s: u32,
+    /// The ticks between the last two good answers.
+    usual_s: u32,
     /// The ticks since the last request began; none before the first.
     since_request_s: Option<u32>,
     last_reply: Option<Reply>,
@@ -37,7 +49,14 @@ impl Watch {
             }
             Role::Host { start: None } | Role::Client { .. } => 0,
         };
-        Watch { duty, grace_s: Some(grace_s), silent_s: 0, since_request_s: None, last_reply: None }
+        Watch {
+            duty,
+            grace_s: Some(grace_s),
+            silent_s: 0,
+            usual_s: LATE_S,
+            since_request_s: None,
+            last_reply: None,
+        }
     }
 
     /// The watch for a changed duty. A service that has answered since its start is no longer starting, so a change of
@@ -80,14 +99,24 @@ impl Watch {
         self.since_request_s = Some(0);
     }
 
-    pub fn on_reply(&mut self, reply: Reply) {
+    /// Returns the lapse that the reply ends, if any.
+    pub fn on_reply(&mut self, reply: Reply) -> Option<Lapse> {
+        let mut lapse = None;
         if reply == Reply::Good {
+            let was_refused = matches!(self.last_reply, Some(Reply::Bad(_)));
+            let is_late = self.silent_s >= LATE_S && self.usual_s <= HOST_INTERVAL_S;
+            if self.answer() == Some(Answer::Good) && (was_refused || is_late) {
+                lapse = Some(Lapse { length_s: self.silent_s + 1, reason: self.reason().into() });
+            }
+
             self.grace_s = None;
+            self.usual_s = self.silent_s;
         }
         if !matches!(reply, Reply::Bad(_)) {
             self.silent_s = 0;
         }
         self.last_reply = Some(reply);
+        lapse
     }
 
     /// For how many ticks the service may be silent.
@@ -252,6 +281,21 @@ mod tests {
 
         run(&mut watch, 2, &Reply::Good);
         assert_eq!((watch.answer(), code(&watch)), (Some(Answer::Good), None));
+    }
+
+    #[test]
+    fn a_silence_within_the_timeout_is_a_lapse_unless_the_check_is_always_slow() {
+        let lapse_after = |watch: &mut Watch, seconds: u32| {
+            (0..seconds).for_each(|_| watch.tick());
+            watch.on_reply(Reply::Good).map(|lapse| lapse.length_s)
+        };
+
+        let mut watch = watch(STARTED);
+        let lapses = [8, 2, 6, 6, 2, 2, 12].map(|seconds| lapse_after(&mut watch, seconds));
+        assert_eq!(lapses, [None, None, Some(7), None, None, None, None]);
+
+        run(&mut watch, 2, &refused());
+        assert_eq!(lapse_after(&mut watch, 2), Some(5));
     }
 
     #[test]

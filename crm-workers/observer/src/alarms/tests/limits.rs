@@ -168,3 +168,17 @@ fn an_open_alarm_of_release_0_5_gets_its_end_and_no_repetition() {
     let subjects = Vec::from_iter(news.iter().flatten().map(|message| &message.subject));
     assert_eq!(subjects, ["RESOLVED: low"]);
 }
+
+#[test]
+fn a_new_outage_of_a_repeating_alarm_is_reported_after_twenty_seconds() {
+    let (mut crashes, mut phases) = crash_loop(15, 3);
+    crashes.push(lasting(crash(45)));
+    let mut down = repaired(&crashes).down("web", Code::ResourceStarting).busy();
+    down.service_mut("web").since = Some(45);
+    phases.push((30, down));
+
+    assert_eq!(
+        play(&phases)[3..],
+        ["65 service/web PROBLEM: web is down: web failed on n1 (4 times within 30 minutes)"]
+    );
+}

@@ -3,18 +3,15 @@
 //! Its index has a summary of each incident, and the state in which the analysis continues. The details of each incident
 //! are a record of their own.
 
-use std::collections::BTreeMap;
-
-use crm_api::proto::Event;
 use serde::{Deserialize, Serialize};
 
-use super::downtime::{Coverage, Downtime, Known};
+use super::checkpoint::Checkpoint;
+use super::downtime::{Coverage, Downtime};
 use super::log::Log;
 use super::renames::Lineage;
-use super::services::{Catalog, Running};
+use super::services::Catalog;
 use super::types::{Bounds, Cause, Class, Incident, OutageKind};
 use super::{Analysis, compose, words};
-use crate::history::{Entry, Merged};
 
 const DAY_MS: u64 = 86_400_000;
 /// How long an incident is kept after its end.
@@ -38,24 +35,6 @@ pub struct Index {
     pub(super) incidents: Vec<Incident>,
 }
 
-/// Where an analysis has ended.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Checkpoint {
-    /// The number of the last of this node's own events.
-    pub seq: u64,
-    pub time_ms: u64,
-    /// The services without an outage.
-    pub services: BTreeMap<String, Known>,
-    /// The coordinators had begun to record the states of the services.
-    pub is_recorded: bool,
-    /// Release 0.5 has stored the active instances instead.
-    #[serde(skip_serializing)]
-    pub running: Vec<Running>,
-    /// The first events of the degradations that had not ended.
-    pub states: Vec<Event>,
-}
-
 /// What an analysis has read since the checkpoint.
 #[derive(Clone, Debug, Default)]
 pub struct Pending {
@@ -63,29 +42,6 @@ pub struct Pending {
     pub last_ms: u64,
     /// No node's history is missing.
     pub is_complete: bool,
-}
-
-impl Checkpoint {
-    /// Reduces a history to what has followed. Events of other nodes that are older than this node's oldest one go too: what
-    /// has answered them is no longer known, so they would look like an outage that has never ended.
-    pub fn trim(&self, merged: &mut Merged) {
-        let is_own = |entry: &Entry| entry.event.recorder.is_empty();
-        let entries = &mut merged.entries;
-        let archived = entries
-            .iter()
-            .rposition(|it| is_own(it) && it.event.seq == self.seq)
-            .filter(|_| self.seq > 0);
-        let oldest = entries.iter().position(is_own).filter(|at| entries[*at].event.seq > 1);
-        entries.drain(..archived.map(|at| at + 1).or(oldest).unwrap_or(0));
-        // The checkpoint has already seen what the other nodes had recorded after this node's last event.
-        entries.retain(|it| is_own(it) || it.event.time_ms > self.time_ms);
-        let carried = |event: &Event| Entry {
-            event: event.clone(),
-            uncertainty_ms: Some(0),
-            recorded_by: Vec::new(),
-        };
-        entries.splice(..0, self.states.iter().map(carried));
-    }
 }
 
 impl Index {

@@ -15,6 +15,7 @@
 
 mod advice;
 mod archive;
+mod checkpoint;
 mod choice;
 mod compose;
 mod contact;
@@ -60,7 +61,7 @@ pub struct Analysis {
     /// What limits the history as a whole.
     pub notes: Vec<String>,
     history: ServiceHistory,
-    end: archive::Checkpoint,
+    end: checkpoint::Checkpoint,
     pending: archive::Pending,
 }
 
@@ -80,7 +81,8 @@ impl Analysis {
         let mut threads = threads::Threads::trace(&log, &catalog, &nodes);
 
         // What has happened to the services.
-        let timelines = Timelines::read(&log, &catalog, &nodes, &index);
+        let timelines =
+            Timelines::read(&log, &catalog, &nodes, &index.checkpoint, &index.incidents);
         let downtime = Downtime::new(&log, &catalog, &nodes, &threads, &timelines);
         let degradations = degradations::find(&log);
 
@@ -120,7 +122,7 @@ impl Analysis {
 
         let own = merged.entries.iter().filter(|entry| entry.recorded_by.contains(&merged.node));
         let open_states = degradations.iter().filter(|state| state.last.is_none());
-        let end = archive::Checkpoint {
+        let end = checkpoint::Checkpoint {
             seq: own.map(|entry| entry.event.seq).max().unwrap_or(checkpoint.seq),
             time_ms: log.now,
             services: timelines.last_states(&catalog),

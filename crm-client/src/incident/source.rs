@@ -9,7 +9,8 @@ use crm_core::model::status::history::base;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::archive::{Checkpoint, Index};
+use super::archive::Index;
+use super::checkpoint::Checkpoint;
 use super::types::{Class, Incident};
 use super::{Analysis, choice};
 use crate::access::Access;

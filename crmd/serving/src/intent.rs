@@ -19,7 +19,6 @@ use crm_core::scheduler::model::{
 };
 
 use crate::dependencies::{self, Dependency};
-use crate::judge::{is_enabled, is_promotable};
 
 /// The first cause for each primitive, as a clause, by its ID.
 type Causes = BTreeMap<String, String>;
@@ -38,6 +37,23 @@ impl NeededRole {
     pub fn promoted_if(is_promoted: bool) -> NeededRole {
         if is_promoted { NeededRole::Promoted } else { NeededRole::Started }
     }
+}
+
+/// Whether the configuration has a resource, and does not stop it.
+pub fn is_enabled(cluster: &Cluster, rsc: RscIx) -> bool {
+    let resource = &cluster[rsc];
+    !resource.orphan && target_role(resource) != Some(Role::Stopped) && !cluster.options.stop_all
+}
+
+/// Whether an instance only serves while it is promoted.
+pub fn is_promotable(cluster: &Cluster, leaf: RscIx) -> bool {
+    let top = &cluster[cluster.top_of(leaf)];
+    if let Some(clone) = top.clone_data()
+        && clone.promotable
+    {
+        return clone.promoted_max > 0;
+    }
+    top.bundle_data().is_some_and(|bundle| bundle.promoted_max > 0)
 }
 
 /// The primitives that are not meant to run or to be promoted, with the causes.
@@ -204,7 +220,7 @@ impl Intent {
 }
 
 /// The role that the configuration asks for.
-pub(crate) fn target_role(resource: &Resource) -> Option<Role> {
+fn target_role(resource: &Resource) -> Option<Role> {
     resource.meta.get("target-role").and_then(Role::parse)
 }
 

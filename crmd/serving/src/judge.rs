@@ -28,7 +28,7 @@ use crm_core::scheduler::model::{
 use crm_core::scheduler::{Plan, Schedule};
 use crm_rules::parts::{monitor_interval, primitives};
 
-use crate::intent::{Intent, NeededRole, target_role};
+use crate::intent::{Intent, NeededRole, is_enabled, is_promotable};
 use crate::questions::Questions;
 use crate::record::Times;
 use crate::{Reason, Serving, State, routers, since};
@@ -187,27 +187,10 @@ pub fn probes<'a>(
     all
 }
 
-/// Whether the configuration has a resource, and does not stop it.
-pub fn is_enabled(cluster: &Cluster, rsc: RscIx) -> bool {
-    let resource = &cluster[rsc];
-    !resource.orphan && target_role(resource) != Some(Role::Stopped) && !cluster.options.stop_all
-}
-
 /// Whether monitors are allowed to run for an instance on a node: neither of them, nor the cluster, is in maintenance.
 /// This does not check that the resource has a monitor.
 pub fn is_monitored(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
     !(cluster[leaf].maintenance || cluster[node].maintenance || cluster.options.maintenance)
-}
-
-/// Whether an instance only serves while it is promoted.
-pub fn is_promotable(cluster: &Cluster, leaf: RscIx) -> bool {
-    let top = &cluster[cluster.top_of(leaf)];
-    if let Some(clone) = top.clone_data()
-        && clone.promotable
-    {
-        return clone.promoted_max > 0;
-    }
-    top.bundle_data().is_some_and(|bundle| bundle.promoted_max > 0)
 }
 
 /// Derives the states, from lookup tables that are built once for all services.

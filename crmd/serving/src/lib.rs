@@ -15,8 +15,8 @@ pub mod routers;
 pub mod since;
 mod state;
 
-pub use intent::{Intent, NeededRole};
-pub use judge::{Facts, impairments, is_enabled, is_monitored, is_promotable, probes};
+pub use intent::{Intent, NeededRole, is_enabled, is_promotable};
+pub use judge::{Facts, impairments, is_monitored, probes};
 pub use planned::as_planned;
 pub use questions::PUBLICATION_S;
 pub use state::{Reason, Serving, State};

@@ -9,7 +9,7 @@ use crm_serving::record::Status;
 
 use super::absence::Nodes;
 use super::timelines::Entry;
-use crate::incident::archive::Index;
+use crate::incident::checkpoint::Checkpoint;
 use crate::incident::log::{Fact, Log};
 use crate::incident::services::{Catalog, Part};
 
@@ -27,7 +27,7 @@ pub fn convert<'a>(
     log: &Log<'a>,
     catalog: &Catalog,
     nodes: &Nodes<'_, 'a>,
-    archive: &'a Index,
+    checkpoint: &'a Checkpoint,
     end: usize,
     entries: &mut BTreeMap<usize, Vec<Entry<'a>>>,
 ) {
@@ -43,13 +43,13 @@ pub fn convert<'a>(
         }
     };
 
-    for running in &archive.checkpoint.running {
+    for running in &checkpoint.running {
         let Some(part) = catalog.part_of(&running.resource) else { continue };
         let service = services.entry(catalog.service_at(part, log.since)).or_default();
         service.hosts.entry(part).or_default().insert(&running.node);
     }
     for (part, Part { service, .. }) in catalog.parts.iter().enumerate() {
-        let known = archive.checkpoint.services.get(&catalog.services[*service].name);
+        let known = checkpoint.services.get(&catalog.services[*service].name);
         if let Some(known) = known.filter(|_| catalog.parts[part].is_needed) {
             let hosts = known.nodes.iter().map(String::as_str).collect();
             services.entry(*service).or_default().hosts.insert(part, hosts);

@@ -28,7 +28,7 @@ pub use absence::Nodes;
 pub use coverage::Coverage;
 pub use gaps::Gap;
 pub use history::ServiceHistory;
-pub use timelines::{Known, Timelines};
+pub use timelines::Timelines;
 
 use self::signs::Signs;
 use super::log::Log;

@@ -3,16 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_serving::record::Status;
-use serde::{Deserialize, Serialize};
 
 use super::absence::Nodes;
 use super::legacy;
 use super::terms::{self, Term};
-use crate::incident::archive::Index;
+use crate::incident::checkpoint::{Checkpoint, Known};
 use crate::incident::log::Log;
 use crate::incident::services::Catalog;
 use crate::incident::spans::{self, OPEN, Span};
-use crate::incident::types::OutageKind;
+use crate::incident::types::{Incident, OutageKind};
 
 /// A service that is renamed appears under its new name within this time.
 const RENAME_MS: u64 = 1000;
@@ -38,13 +37,6 @@ pub struct Stay<'a> {
     pub term: Option<usize>,
 }
 
-/// The state in which an analysis has left a service without an outage.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known {
-    status: Status,
-    pub(super) nodes: Vec<String>,
-}
-
 /// See the module.
 #[derive(Default)]
 pub struct Timelines<'a> {
@@ -61,16 +53,17 @@ impl<'a> Timelines<'a> {
         log: &Log<'a>,
         catalog: &Catalog,
         nodes: &Nodes<'_, 'a>,
-        archive: &'a Index,
+        checkpoint: &'a Checkpoint,
+        archived: &[Incident],
     ) -> Timelines<'a> {
         let mut timelines = Timelines::default();
-        timelines.inherit(log, catalog, archive);
+        timelines.inherit(log, catalog, checkpoint, archived);
 
         let terms = terms::find(log, nodes);
-        timelines.is_recorded = archive.checkpoint.is_recorded || !terms.is_empty();
-        if !archive.checkpoint.is_recorded {
+        timelines.is_recorded = checkpoint.is_recorded || !terms.is_empty();
+        if !checkpoint.is_recorded {
             let end = terms.first().map_or(log.facts.len(), |term| term.first);
-            legacy::convert(log, catalog, nodes, archive, end, &mut timelines.entries);
+            legacy::convert(log, catalog, nodes, checkpoint, end, &mut timelines.entries);
         }
 
         for term in &terms {
@@ -83,17 +76,23 @@ impl<'a> Timelines<'a> {
     }
 
     /// Begins with the states at the checkpoint of the archive.
-    fn inherit(&mut self, log: &Log<'a>, catalog: &Catalog, archive: &'a Index) {
+    fn inherit(
+        &mut self,
+        log: &Log<'a>,
+        catalog: &Catalog,
+        checkpoint: &'a Checkpoint,
+        archived: &[Incident],
+    ) {
         let mut begin = |name: &str, status, nodes| {
             let entry = Entry { time: log.since, status, nodes, record: None, term: None };
             self.entries.extend(catalog.named_at(name, 0).map(|service| (service, vec![entry])));
         };
 
-        for (name, Known { status, nodes }) in &archive.checkpoint.services {
+        for (name, Known { status, nodes }) in &checkpoint.services {
             begin(name, *status, nodes.iter().map(String::as_str).collect());
         }
 
-        let outages = archive.incidents.iter().flat_map(|incident| &incident.outages);
+        let outages = archived.iter().flat_map(|incident| &incident.outages);
         for outage in outages.filter(|outage| outage.ended.is_none()) {
             match outage.kind {
                 OutageKind::Down | OutageKind::Unknown => {

@@ -82,7 +82,7 @@ class Survival(LabTest):
         healthy.wait_for("systemctl is-active nginx")
         healthy.run("crm cluster restart")
         self.assertNotIn("provisional", sick.run("crm configure property cluster-delay=70s 2>&1"))
-        self.assertEqual(healthy.run("grep -c 'disk of node1 cannot be written' /var/lib/crm/history/events.jsonl").strip(), "1")
+        self.assertEqual(healthy.run("""grep -c '"code":"disk-failed"' /var/lib/crm/history/events.jsonl""").strip(), "1")
         sick.poweroff()
         self.lab.control("disk", "1", "replace")
         sick.power_on()

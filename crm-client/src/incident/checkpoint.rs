@@ -35,12 +35,12 @@ impl Checkpoint {
         let entries = &mut merged.entries;
         let archived = entries
             .iter()
-            .rposition(|it| is_own(it) && it.event.seq == self.seq)
+            .rposition(|entry| is_own(entry) && entry.event.seq == self.seq)
             .filter(|_| self.seq > 0);
         let oldest = entries.iter().position(is_own).filter(|at| entries[*at].event.seq > 1);
         entries.drain(..archived.map(|at| at + 1).or(oldest).unwrap_or(0));
         // The checkpoint has already seen what the other nodes had recorded after this node's last event.
-        entries.retain(|it| is_own(it) || it.event.time_ms > self.time_ms);
+        entries.retain(|entry| is_own(entry) || entry.event.time_ms > self.time_ms);
         let carried = |event: &Event| Entry {
             event: event.clone(),
             uncertainty_ms: Some(0),

@@ -292,7 +292,8 @@ mod tests {
         let healthy = cib("n1 n2", "", "");
         let new = |before: &Element, after: &Element| {
             let all = newly_unfenceable(before, after, Moment::default());
-            Vec::from_iter(all.into_iter().map(|it| format!("{} ({})", it.text, it.help())))
+            let describe = |problem: Problem| format!("{} ({})", problem.text, problem.help());
+            Vec::from_iter(all.into_iter().map(describe))
         };
         let banned =
             cib("n1 n2", "", "<rsc_location id='l' rsc='bmc' node='n2' score='-INFINITY'/>");

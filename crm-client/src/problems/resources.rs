@@ -44,7 +44,9 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, known: &[Problem])
     let holds = daemon.into_iter().flat_map(Daemon::holds);
     let held: BTreeSet<String> = holds.flat_map(|(_, resources)| resources).collect();
     let cluster = &*it.cluster;
-    let (probes, mut bans) = (crm_serving::probes(cluster, &it.schedule), Vec::new());
+    let probes = crm_serving::probes(cluster, &it.schedule);
+
+    let mut bans = Vec::new();
     for &top in &cluster.top {
         let mut services: Vec<Service<'_>> = Vec::new();
         let counts = |&leaf: &RscIx| cluster[leaf].is_primitive() && !awaits_guest(cluster, leaf);

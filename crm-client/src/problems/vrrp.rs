@@ -27,7 +27,9 @@ fn placeholders(cib: &Element) -> impl Iterator<Item = &str> {
 }
 
 fn of_document(cib: &Element, is_online: impl Fn(&str) -> bool) -> Vec<Problem> {
-    let (routers, mut all) = (routers::by_state_attribute(cib), Vec::new());
+    let routers = routers::by_state_attribute(cib);
+
+    let mut all = Vec::new();
     for state in status::node_states(cib).filter(|_| !routers.is_empty()) {
         let Some(node) = state.name().filter(|name| is_online(name)) else { continue };
         for (name, value) in state.attributes() {

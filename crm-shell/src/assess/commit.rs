@@ -42,10 +42,10 @@ pub fn check(session: &Session, budget: Duration) -> Result<Vec<Message>, Failur
     match answer {
         Some(Ok(Some(findings))) => {
             for finding in findings.iter().take(WARNINGS) {
-                let (reasons, remedies) = (finding.cause.reasons.join("; "), finding.cause.help());
+                let reasons = finding.cause.reasons.join("; ");
                 let text =
                     format!("new single point of failure: {} ({reasons})", headline(finding));
-                messages.push(Message::warning(text).help(remedies));
+                messages.push(Message::warning(text).help(finding.cause.help()));
             }
             if findings.len() > WARNINGS {
                 let more = findings.len() - WARNINGS;

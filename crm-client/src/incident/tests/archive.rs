@@ -30,11 +30,14 @@ pub fn in_stages_with(story: &Story, times: &[u64], cib_at: impl Fn(u64) -> Elem
 
 #[test]
 fn a_checkpoint_changes_neither_the_incidents_nor_the_availability() {
-    let (mut stranded, mut failed) = (Story::recorded(), Story::new());
+    let mut stranded = Story::recorded();
     stranded.record(100_000, "n1", "mail", "stuck", "");
     stranded.record(700_000, "n1", "mail", "up", "n2");
+
+    let mut failed = Story::new();
     failed.fail(60_000, "monitor", "mail", "n2", 0);
     failed.request(700_000, "start");
+
     let facts = |it: Analysis| {
         let incidents = it
             .incidents

@@ -128,7 +128,7 @@ impl Station {
         let Wiring { links, peers, every_link, multicast } = wiring;
         let timing = ring.timing;
         Station {
-            counts_by: register.counts(),
+            counts_by: register.list_in_force(),
             ring: Ring::with_register(ring, register, Time::default()),
             counts: Counts::default(),
             clock: Clock::start(timing.dead_after),
@@ -266,7 +266,7 @@ impl Station {
         if let Some(electorates) = self.ring.register().to_store() {
             out.store(electorates);
         }
-        let counts = self.ring.register().counts();
+        let counts = self.ring.register().list_in_force();
         if counts > self.counts_by {
             self.counts_by = counts;
             out.counts(counts);
@@ -385,7 +385,7 @@ impl Station {
                     Content::Answer(number) => self.echoes.answered(from, link, number, now),
                     Content::Restored => out.restored(),
                     Content::Refused => {
-                        self.ring.on_refusal(from, now);
+                        self.ring.on_refused_as_copy(from, now);
                         if self.ring.is_refused() {
                             out.refused();
                         }

@@ -243,7 +243,7 @@ impl Driver {
     fn refusals(&mut self, link: usize) {
         while let Some(address) = self.wires.links[link].refusal() {
             if let Some(node) = self.wires.peers.at(&address) {
-                self.station.ring.refused(node);
+                self.station.ring.on_port_unreachable(node);
             }
         }
     }

@@ -1,7 +1,8 @@
 //! Tells a restart or a reboot of a peer from a second machine with its ID, such as a cloned virtual machine.
 //!
-//! Both machines have the same address, so a challenge reaches only one of them. The evidence is therefore that two
-//! sessions keep counting. A recording can fake that for a session that has ended, whose refusal does no harm.
+//! Both machines have the same address, so a challenge reaches only one of them. A copy is therefore detected when the
+//! packet counters of two sessions both keep increasing. Replayed packets can imitate that only for a session that has
+//! ended, and refusing that one does no harm.
 
 use std::collections::VecDeque;
 use std::time::Duration;

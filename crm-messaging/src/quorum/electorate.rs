@@ -85,8 +85,8 @@ impl Electorate {
     /// Whether these nodes hold a majority, or half of the votes and the tie-breaker. `claimed`: they have
     /// the vote of the quorum device.
     ///
-    /// All nodes together need no device. Nor does a majority of the nodes, if the device has one vote:
-    /// with that the others are no majority, so an odd cluster loses nothing by a device.
+    /// Without the device's vote, a majority of the nodes' votes wins if the device has only one vote, because the other
+    /// nodes and the device together are then no majority. If it has more, all nodes' votes are required.
     pub fn is_won_by(&self, members: &BTreeSet<NodeId>, claimed: bool) -> bool {
         let present = self.voters.iter().filter(|(node, _)| members.contains(node));
         let votes = present.map(|(_, votes)| u64::from(*votes)).sum::<u64>();
@@ -137,7 +137,8 @@ impl Electorate {
 /// The electorates that a view must win to be quorate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Electorates {
-    /// All who chose it know it, so no group can win an older one without asking one of them.
+    /// The latest electorate that all members of the view which chose it are known to have stored. No group can win an
+    /// older one without one of those members.
     /// `None`: the node list as it stands in the configuration.
     pub in_force: Option<Electorate>,
     /// Later ones of which that is not sure yet, in their order: each may be in force or not.

@@ -19,7 +19,13 @@ pub use register::{Claim, DeviceVotes, Partition, Register};
 
 use crate::group::{ListId, NodeId};
 
-// Each weight overrides those before it, in a view of up to 40 members.
+// A view has quorum if the sum of its ballots' votes is more than half of the highest expected votes among them. The
+// weights are multiples of `ASSENT`, which exceeds any real count. Each overrides those before it:
+//
+// - A condition (82) raises the threshold to 41 assents. Those of 40 members do not reach it, but one claim (42) does.
+// - A veto (3400) raises it to 1700, which the claims of 40 members (1680) do not reach.
+//
+// The options that need these weights are therefore limited to clusters of 40 nodes.
 
 /// Added to [`Ballot::votes`]: the view has quorum, even without a majority of the node list.
 const ASSENT: u32 = 1 << 20;

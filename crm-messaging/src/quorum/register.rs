@@ -1,6 +1,9 @@
 //! One node's record of the electorates, and the protocol that replaces them without two groups ever having quorum.
 //!
-//! This is dynamic voting (Jajodia and Mutchler, ACM TODS 15(2), 1990) with a joint phase:
+//! An *electorate* is the set of nodes whose votes count, with the rules by which a group of them *wins*, or has quorum.
+//! Without the options that change it, it is simply the node list.
+//!
+//! The protocol is dynamic voting (Jajodia and Mutchler, ACM TODS 15(2), 1990) with a joint phase:
 //!
 //! 1. The representative of a quorate view *chooses* a new electorate.
 //! 2. Each member stores it, and then announces it in the *statement* in its probes. From then on, a view with such a
@@ -72,7 +75,7 @@ pub struct Register {
     /// The nodes that have left cleanly, and have not returned.
     left: BTreeSet<NodeId>,
     /// Outdated nodes could have quorum without this one.
-    yields: bool,
+    yields_to_outdated: bool,
     /// This node is refused as a copy of another machine.
     is_refused: bool,
 
@@ -119,7 +122,7 @@ impl Register {
             off: BTreeSet::new(),
             view: None,
             rules_changed: false,
-            yields: false,
+            yields_to_outdated: false,
             is_refused: false,
             others: BTreeMap::new(),
             left: BTreeSet::new(),
@@ -147,7 +150,7 @@ impl Register {
     }
 
     /// The node list that is in force: no group can have quorum by an older one.
-    pub fn counts(&self) -> ListId {
+    pub fn list_in_force(&self) -> ListId {
         let own = self.on_disk.list_in_force();
         if self.listed.contains_key(&self.me) {
             return own;
@@ -194,21 +197,21 @@ impl Register {
     }
 
     /// Sets the running nodes that are too old for a common ring. They may know neither electorates nor the quorum
-    /// device, so this node forbids every view while they could win the plain node list.
+    /// device, so this node vetoes quorum in every view while they could win the plain node list.
     pub fn set_outdated_nodes(&mut self, nodes: &BTreeSet<NodeId>) {
         let plain = || Electorate { device: 0, ..self.node_list() };
-        let yields = !nodes.is_empty() && plain().is_won_by(nodes, false);
+        let yields_to_outdated = !nodes.is_empty() && plain().is_won_by(nodes, false);
 
-        self.rules_changed |= yields != self.yields;
-        self.yields = yields;
+        self.rules_changed |= yields_to_outdated != self.yields_to_outdated;
+        self.yields_to_outdated = yields_to_outdated;
     }
 
-    /// Whether this node forbids every view; see [`Register::set_outdated_nodes`].
+    /// Whether this node vetoes quorum in every view; see [`Register::set_outdated_nodes`].
     pub fn yields_to_outdated_nodes(&self) -> bool {
-        self.yields
+        self.yields_to_outdated
     }
 
-    /// Forbids every later view, because another machine has this node's vote.
+    /// Vetoes quorum in every later view, because another machine has this node's vote.
     pub fn refuse(&mut self) {
         self.is_refused = true;
     }
@@ -227,6 +230,13 @@ impl Register {
 
     /// This node's ballot for a view of these members. What it depends on must not change until that view is installed
     /// or abandoned; see [`Register::on_statement`].
+    ///
+    /// | the members | the ballot adds |
+    /// | --- | --- |
+    /// | are judged by the plain node list, or must wait for all nodes | nothing |
+    /// | win every electorate without the device | an assent |
+    /// | win only with the device | a condition, and a claim if this node has the device's vote |
+    /// | cannot win | a veto |
     pub fn ballot(&mut self, members: &BTreeSet<NodeId>) -> Ballot {
         let votes = self.votes_of_node(self.me);
         let expected = self.config.expected_votes;
@@ -245,22 +255,22 @@ impl Register {
             return self.ballot_of(0, 1);
         }
 
-        let wins_alone = self.wins_all(members, false);
-        let needs_assent = wins_alone && !self.off.is_empty();
-        if self.is_plain() && !self.has_device() && !needs_assent && !self.yields {
+        let wins_without_device = self.wins_all(members, false);
+        let needs_assent = wins_without_device && !self.off.is_empty();
+        if self.is_plain() && !self.has_device() && !needs_assent && !self.yields_to_outdated {
             return self.ballot_of(votes, expected);
         }
 
         let is_waiting = self.is_waiting_for_all();
-        let needs_device = !wins_alone && self.wins_all(members, true);
+        let needs_device = !wins_without_device && self.wins_all(members, true);
         let has_claim = needs_device && !is_waiting && self.has_own_claim(members);
         self.set_relied_on_device(has_claim);
 
         let in_force = self.in_force();
         let total = in_force.total + in_force.device;
-        if wins_alone && is_waiting {
+        if wins_without_device && is_waiting {
             self.ballot_of(votes, expected)
-        } else if wins_alone {
+        } else if wins_without_device {
             self.ballot_of(votes + ASSENT, total)
         } else if has_claim {
             self.ballot_of(votes + CLAIM, total + CONDITION)
@@ -287,7 +297,7 @@ impl Register {
 
     /// Whether these nodes win every electorate that may be in force. `claimed`: they have the device's vote.
     fn wins_all(&self, members: &BTreeSet<NodeId>, claimed: bool) -> bool {
-        if self.is_new() || self.yields || self.is_refused {
+        if self.is_new() || self.yields_to_outdated || self.is_refused {
             return false;
         }
 

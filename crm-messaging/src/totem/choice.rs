@@ -22,7 +22,7 @@ pub struct Topology {
     pub links: Vec<NodeSet>,
     /// The present ring of each node, or the node alone if it has none.
     pub rings: Vec<NodeSet>,
-    /// This node's ring, or what is left of it, has quorum. It may grow, but no member is dropped.
+    /// The next ring must contain all of this node's entry in `rings`. It may grow, but no member is dropped.
     pub keeps_ring: bool,
 }
 

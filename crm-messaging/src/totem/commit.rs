@@ -81,7 +81,8 @@ impl Ring {
         }
 
         let nodes = token.entries.iter().map(|entry| entry.node);
-        let is_proposed = self.chosen().is_some_and(|proposed| proposed.into_iter().eq(nodes));
+        let is_proposed =
+            self.proposed_members().is_some_and(|proposed| proposed.into_iter().eq(nodes));
         if !is_proposed {
             // A join message keeps the others from waiting for a ring that cannot be completed.
             if self.proposal.is_none() {

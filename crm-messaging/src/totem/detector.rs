@@ -81,7 +81,7 @@ impl Detector {
             peer.has_heard = reindexing.list(std::mem::take(&mut peer.has_heard), || None);
             peer.accepted = reindexing.set(peer.accepted);
             peer.members = reindexing.set(peer.members);
-            peer.refused_by = reindexing.set(peer.refused_by);
+            peer.closed_ports = reindexing.set(peer.closed_ports);
         }
         self.peers = reindexing.list(std::mem::take(&mut self.peers), || Peer::new(roster.len()));
         self.accepted = reindexing.set(self.accepted);
@@ -101,7 +101,7 @@ impl Detector {
         self.recent
     }
 
-    /// How long a node may go without a full-size probe. If all of so many are lost, their size is the cause.
+    /// How long small packets count as contact after the last full-size probe. A longer gap indicates an MTU problem.
     fn full_probe_timeout(&self) -> Duration {
         self.recent * 10
     }
@@ -163,7 +163,7 @@ impl Detector {
         }
 
         let mut accepted = NodeSet::default();
-        peer.refused_by = NodeSet::default();
+        peer.closed_ports = NodeSet::default();
         for contact in &probe.contacts {
             let Some(other) = self.roster.index(contact.node) else { continue };
 
@@ -180,7 +180,7 @@ impl Detector {
                 accepted = accepted.with(other);
             }
             if contact.refused {
-                peer.refused_by = peer.refused_by.with(other);
+                peer.closed_ports = peer.closed_ports.with(other);
             }
         }
 
@@ -204,8 +204,9 @@ impl Detector {
         }
     }
 
-    /// Records that a node's host has refused a packet. Anybody can forge that, so it only shortens the timeout.
-    pub(super) fn on_refusal(&mut self, node: NodeId) {
+    /// Records that a node's host has answered a packet with "port unreachable". Anybody can forge that, so it only makes
+    /// [`Timing::refused_after`] the node's failure timeout.
+    pub(super) fn on_port_unreachable(&mut self, node: NodeId) {
         if let Some(peer) = self.peer_mut(node) {
             peer.refusals = peer.refusals.saturating_add(1);
         }
@@ -252,7 +253,7 @@ impl Detector {
         self.timeouts_from = now;
     }
 
-    /// Moves every later contact back to `latest`.
+    /// Limits all times at which a node was last heard to at most `latest`.
     pub(super) fn backdate_contacts(&mut self, latest: Time) {
         for peer in &mut self.peers {
             peer.first_heard_at = peer.first_heard_at.min(latest);
@@ -345,7 +346,7 @@ impl Detector {
     }
 
     /// Those members of `ring` that have since installed a later ring without this node.
-    pub(super) fn moved_on(&self, ring: RingId, members: NodeSet) -> NodeSet {
+    pub(super) fn in_later_ring(&self, ring: RingId, members: NodeSet) -> NodeSet {
         members.without(self.me).filter(|member| {
             let peer = &self.peers[member];
             peer.ring_seq > ring.seq && !peer.members.contains(self.me)

@@ -72,8 +72,8 @@ impl Ring {
         let singleton = NodeSet::one(self.me);
 
         if is_in_doubt && self.proposal.is_some() {
-            // Other nodes may be about to agree to the previous proposal. This node does not retract it, and renews it
-            // from its singleton ring.
+            // Other nodes may be about to agree to the previous proposal. This node therefore installs its singleton ring
+            // without a join message, so that they keep that proposal, and then proposes again from there.
             self.propose_unannounced(singleton, now);
             if self.is_operational() {
                 self.review_membership(now);
@@ -91,28 +91,35 @@ impl Ring {
 
     /// Whether other nodes may be acting without this one, although both its old view and `next` have quorum.
     ///
-    /// That is so if it hears too few nodes, or if too many old members have since been in a ring without it. With a
-    /// quorum device, the expiry of the claim decides instead.
+    /// There are two such cases:
+    ///
+    /// - This node *is left behind*: some old members have installed a later ring without it, and the reachable rest has
+    ///   no quorum.
+    /// - It *hears too few*: the reachable members of the old and the next ring together have no quorum.
+    ///
+    /// With a quorum device, the expiry of the claim decides instead.
     pub(super) fn is_quorum_in_doubt(&self, next: NodeSet, now: Time) -> bool {
         if !self.quorate || self.register.has_device() || !self.would_be_quorate(next) {
             return false;
         }
 
         let old_members = self.members();
-        let moved_on = self.detector.moved_on(self.current.id, old_members);
+        let in_later_ring = self.detector.in_later_ring(self.current.id, old_members);
 
-        let reliable = match self.takeover {
+        let reachable = match self.takeover {
             Takeover::AfterExclusion => self.recently_heard(now),
             // As in the Operational state, a member counts until its timeout expires, which removes it from `next`.
             Takeover::AfterTimeout | Takeover::AfterFencing => {
-                let staying = (old_members & next) - moved_on - self.restarted(&self.incarnations);
+                let staying =
+                    (old_members & next) - in_later_ring - self.restarted(&self.incarnations);
                 self.recently_heard(now) | staying
             }
         };
 
-        let is_left_behind =
-            !moved_on.is_empty() && !self.would_be_quorate((old_members & reliable) - moved_on);
-        is_left_behind || !self.would_be_quorate((old_members | next) & reliable)
+        let reachable_rest = (old_members & reachable) - in_later_ring;
+        let is_left_behind = !in_later_ring.is_empty() && !self.would_be_quorate(reachable_rest);
+        let hears_too_few = !self.would_be_quorate((old_members | next) & reachable);
+        is_left_behind || hears_too_few
     }
 
     /// This node, and those that it has heard recently enough for its old view to rely on them.

@@ -22,7 +22,7 @@ impl Ring {
     // --- this node's proposal ---
 
     /// The members of the ring that this node proposes, if any.
-    pub fn chosen(&self) -> Option<BTreeSet<NodeId>> {
+    pub fn proposed_members(&self) -> Option<BTreeSet<NodeId>> {
         self.proposal.as_ref().map(|proposal| self.roster.nodes(proposal.members))
     }
 

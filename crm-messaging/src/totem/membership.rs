@@ -25,7 +25,7 @@ impl Ring {
     }
 
     fn review_installed_ring(&mut self, now: Time) {
-        if self.register.is_overtaken_by_device() {
+        if self.register.has_device_changed_verdict() {
             self.enter_gather(now);
             return;
         }
@@ -61,7 +61,7 @@ impl Ring {
         }
     }
 
-    /// Abandons the ring that is being formed if it has lost a member, or if the old view cannot wait for it.
+    /// Abandons the ring that is being formed if it has lost a member, or if the quorum of the old view is in doubt.
     fn review_new_ring(&mut self, now: Time) {
         let Some((_, new_members)) = self.new_ring() else { return };
 
@@ -117,7 +117,7 @@ impl Ring {
         let ring_seq_limit = self.reserved.saturating_sub(SPARE_RING_SEQS);
         let can_enter_a_ring = self.my_ring_seq < ring_seq_limit && self.leave_deadline.is_none();
 
-        let (given_up, has_stopped_waiting) = match &self.state {
+        let (given_up, is_restart_wait_over) = match &self.state {
             State::Gather(gather) => (gather.given_up, now >= self.awaits_restarts_until),
             State::Operational | State::Commit(_) | State::Recovery(_) => {
                 (NodeSet::default(), false)
@@ -131,7 +131,7 @@ impl Ring {
             installed_at: self.installed_at,
             operational: self.is_operational(),
             quorate: self.quorate,
-            has_stopped_waiting,
+            is_restart_wait_over,
             ring_seq_limit: if can_enter_a_ring { ring_seq_limit } else { 0 },
             fail_sets: self.fail_sets(now),
             given_up,

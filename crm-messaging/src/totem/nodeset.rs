@@ -69,7 +69,7 @@ impl Roster {
         }
     }
 
-    /// The node at a index.
+    /// The node at an index.
     pub fn node(&self, index: usize) -> NodeId {
         self.0[index]
     }

@@ -142,7 +142,7 @@ mod tests {
 
         assert_eq!(bench.run(20, Some(0)), [false]);
         assert_eq!(bench.ring.outdated_nodes(), [PEER].into());
-        assert_eq!(bench.ring.chosen(), None);
+        assert_eq!(bench.ring.proposed_members(), None);
 
         assert_eq!(bench.run(6, None), [true]);
         assert_eq!(bench.ring.outdated_nodes(), [].into());
@@ -153,10 +153,10 @@ mod tests {
         let mut bench = Bench::new(2);
         assert_eq!(bench.run(20, Some(0)), [true]);
         assert_eq!(bench.ring.outdated_nodes(), [PEER].into());
-        assert_eq!(bench.ring.chosen(), None);
+        assert_eq!(bench.ring.proposed_members(), None);
 
         bench.run(1, Some(LEVEL));
         assert_eq!(bench.ring.outdated_nodes(), [].into());
-        assert_eq!(bench.ring.chosen(), Some([ME, PEER].into()));
+        assert_eq!(bench.ring.proposed_members(), Some([ME, PEER].into()));
     }
 }

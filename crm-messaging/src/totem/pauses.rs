@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::types::Time;
 
-/// See the module.
+/// The pauses within the last failure timeout.
 #[derive(Debug, Default)]
 pub(super) struct Pauses {
     /// When each ended and how long it lasted, oldest first.

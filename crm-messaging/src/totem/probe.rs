@@ -1,8 +1,9 @@
 //! Probes: the periodic packets from which the failure detector learns who hears whom.
 //!
 //! Every fourth probe is padded to the full packet size, so that a path that drops large packets counts as broken. The
-//! padding carries the quorum register's statement. A ring is *calm* if nothing has been amiss for a failure timeout,
-//! and then probes at half the rate.
+//! padding carries the *statement*: the sender's stored electorates, and its claim on the quorum device.
+//!
+//! A ring is *calm* if nothing has been amiss for a failure timeout, and then probes at half the rate.
 
 use std::time::Duration;
 

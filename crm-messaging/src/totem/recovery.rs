@@ -148,8 +148,8 @@ impl Ring {
         self.confirmation = Confirmation::Confirmed;
         self.deliver_rest(&transitional);
 
-        // This node may have followed another member's proof that a node is off. The application must learn before
-        // the view that the failure timeout has not expired.
+        // This node may have excluded a member early, because another member has found it powered off. The suspicion is
+        // reported before the view, so that the application knows that the failure timeout has not expired.
         self.review_suspicions(now);
         self.report_restarts(&members, now);
 

@@ -6,7 +6,7 @@ use crate::group::NodeId;
 
 impl Ring {
     /// Handles a peer's refusal. If it counts, this node continues alone, and never has quorum again.
-    pub fn on_refusal(&mut self, from: NodeId, now: Time) {
+    pub fn on_refused_as_copy(&mut self, from: NodeId, now: Time) {
         // The members of a quorate ring vouch for this node. An outsider may have been cut off together with the copy.
         let is_vouched_for =
             self.quorate && !self.current.is_singleton() && !self.current.members.contains(&from);

@@ -21,7 +21,7 @@ impl Ring {
         self.detector.on_pause(pause, now);
         self.report_pause(pause);
 
-        // Shorter pauses come in series on a starved machine, and must not add up.
+        // Only a long pause discards packets and is announced to the peers. A starved machine has many short ones.
         let dead_after = self.config.timing.dead_after;
         let is_long = pause >= LONG_PAUSE.min(dead_after / 2);
         if is_long {

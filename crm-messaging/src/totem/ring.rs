@@ -399,8 +399,8 @@ impl Ring {
     }
 
     /// Reports that a node's host has refused a packet, because no process listens there.
-    pub fn refused(&mut self, node: NodeId) {
-        self.detector.on_refusal(node);
+    pub fn on_port_unreachable(&mut self, node: NodeId) {
+        self.detector.on_port_unreachable(node);
     }
 
     /// Reports that a fence device has found a node off. It is excluded as soon as it has missed a few probes while the

@@ -1,4 +1,4 @@
-//! When a suspicion ends.
+//! The state of one suspected member, which decides when the suspicion ends.
 
 use super::Timing;
 use super::types::Time;

@@ -61,8 +61,8 @@ impl Ring {
         }
     }
 
-    /// Reports a pause of this process that is long enough for the other members to have suspected it. Without
-    /// any, only one as long as the failure timeout matters, as an outage of its services.
+    /// Reports a pause of this process that is long enough for the other members to have suspected it. In a
+    /// singleton ring, only a pause as long as the failure timeout matters, as an outage of its services.
     pub(super) fn report_pause(&mut self, length: Duration) {
         let timing = &self.config.timing;
         let timeout = timing.dead_after;

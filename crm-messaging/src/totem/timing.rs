@@ -11,7 +11,7 @@ const LONGEST_PROBE: Duration = Duration::from_millis(50);
 /// The default failure timeout. An interruption of 3 s causes a silence of up to 3.15 s, because it begins and ends
 /// between two probes; after a loss of carrier, address resolution can make that 3.25 s.
 const DEFAULT_TIMEOUT: Duration = Duration::from_millis(3300);
-/// By default, the times that are not failure timeouts are scaled from this `token`.
+/// By default, [`Timing::scaled`] computes `probe`, `settle`, `retransmit`, `hold` and `join` from this value.
 const DEFAULT_SCALE: Duration = Duration::from_secs(1);
 /// A member that is silent for this long is suspected.
 const SUSPECT_AFTER: Duration = Duration::from_millis(500);
@@ -23,11 +23,13 @@ pub struct Timing {
     pub probe: Duration,
     /// The failure timeout: a member that no survivor has heard for this long is excluded.
     pub dead_after: Duration,
-    /// The failure timeout of a member whose host refuses packets, because no process listens.
+    /// The failure timeout of a member whose host refuses packets, because no process listens. It equals `dead_after`,
+    /// except with `profile: fast`.
     pub refused_after: Duration,
     /// The time that an observation needs to reach all nodes.
     pub settle: Duration,
     /// The token loss timeout: a ring without a token for this long is abandoned, even if all members are heard.
+    /// This is not `token` of cluster.conf, which sets `dead_after`.
     pub token: Duration,
     /// The token retransmission timeout, which also applies to the commit token.
     pub retransmit: Duration,

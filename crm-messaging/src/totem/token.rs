@@ -15,7 +15,7 @@ use crate::group::RingId;
 use crate::invariant;
 
 /// The representative holds the token after so many settled visits. In the two rotations between them, every member
-/// has seen the final aru twice, and so knows that all packets are safe.
+/// has seen the final aru twice, and so knows that all members have all packets.
 const SETTLED_VISITS: u32 = 3;
 /// How many windows of packets the slowest member may be behind before all stop sending.
 const MAX_WINDOWS_BEHIND: u64 = 8;

@@ -16,7 +16,7 @@ use crate::quorum::{Ballot, QuorumConfig};
 pub const MAX_NODES: usize = 128;
 /// The most retransmission requests in one token.
 pub const MAX_RTR: usize = 64;
-/// The level that this release announces in its probes. A node of level 0 is outdated.
+/// The compatibility level of the protocol, which nodes announce in their probes. A node of level 0 is too old to join.
 pub const LEVEL: u8 = 1;
 /// The size of a data packet without its payload, at most.
 pub const DATA_OVERHEAD: usize = 1 + 12 + 8 + 4 + 1 + 20;
@@ -122,7 +122,8 @@ pub struct Token {
     pub congested: Option<NodeId>,
     /// In Recovery, how many members have retransmitted all that they had to.
     pub recovered_members: u32,
-    /// Set once all members have. The ring is installed when all have the packets up to this one.
+    /// The token's `seq` when the last member had retransmitted its old packets. The ring is installed when all members
+    /// have the packets up to this one.
     pub install_seq: Option<Seq>,
     /// The retransmission requests: packets that some member lacks.
     pub rtr: Vec<Seq>,
@@ -176,7 +177,7 @@ pub struct Data {
 pub struct Join {
     /// Increases whenever the sender's proposal changes. It is below 2^60.
     pub attempt: u64,
-    /// On the wire, this is a bit below the attempt number.
+    /// It is encoded in the lowest bit of the word that holds `attempt`.
     pub sender_state: SenderState,
     /// The highest ring sequence number to which the sender has committed.
     pub ring_seq: u64,

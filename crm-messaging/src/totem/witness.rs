@@ -18,8 +18,8 @@ impl Ring {
         self.review_membership(now);
     }
 
-    /// Suspends the proposal if `next`, which has no quorum yet, may keep the old view until the device has decided.
-    /// Returns whether it may.
+    /// Returns whether this node keeps its old view while the quorum device decides about `next`, which has no quorum yet.
+    /// If so, it proposes nothing meanwhile.
     pub(super) fn wait_for_device(&mut self, next: NodeSet, now: Time) -> bool {
         let since = self.device_wait.map_or(now, |(_, since)| since);
 

@@ -1,7 +1,8 @@
 //! The vote of a quorum device, which gives it to one partition at a time.
 //!
 //! The device's client passes a [`Claim`] to the register, and members send each other theirs. A claim names the nodes
-//! that have the vote together. It counts for every view that contains all of them, since no other view can contain one.
+//! that have the vote together. It counts for any view that contains all of them. Concurrent views have no node in
+//! common, so only one of them qualifies.
 //! If a claim changes the verdict on the installed view, the ring is formed again with the same members.
 //!
 //! After a failure, survivors whose claim is still valid keep their old view until the device has decided, because no
@@ -25,7 +26,7 @@ const CLAIM_PREFIX: &str = "device ";
 /// What `quorum.device` says about the vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeviceVotes {
-    /// How many.
+    /// The number of its votes.
     pub votes: u32,
     /// After the loss of nodes, the longest wait for the device's decision.
     pub patience: Duration,
@@ -38,17 +39,18 @@ pub struct Claim {
     pub number: u64,
     /// The nodes that have the vote together; empty if this node does not have it.
     pub members: BTreeSet<NodeId>,
-    /// New views may rely on it. Otherwise no other partition has the vote, but the device has not decided
-    /// about this one yet.
+    /// The device has granted the vote to this partition, so new views may rely on it. A claim that is not firm remains
+    /// from an earlier partition: no other has the vote, but the device has not decided about this one yet.
     pub firm: bool,
-    /// It ends then, if it is not renewed.
+    /// When it expires, unless it is renewed.
     pub until: Instant,
 }
 
 /// What the device's client has to know about the ring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// Names the partition: the same for the same incarnations of the same nodes, whichever ring they form.
+    /// Names the partition in the form that the device's protocol requires. Its `seq` is no ring sequence number, but a
+    /// hash of the members' IDs and incarnations, and so is the same whichever ring they form.
     pub id: RingId,
     /// Its members, or those that would be in it if the device agreed.
     pub members: BTreeSet<NodeId>,
@@ -170,7 +172,7 @@ impl Register {
     }
 
     /// Whether the installed view must be formed anew, since the device has changed its verdict.
-    pub fn is_overtaken_by_device(&self) -> bool {
+    pub fn has_device_changed_verdict(&self) -> bool {
         let Some(view) = self.view.as_ref().filter(|_| self.has_device()) else { return false };
         if self.wins_all(&view.members, false) {
             return false;

@@ -21,7 +21,7 @@ pub(in crate::totem) struct LocalState {
     pub operational: bool,
     pub quorate: bool,
     /// This node is in Gather, and has stopped waiting for restarting members.
-    pub has_stopped_waiting: bool,
+    pub is_restart_wait_over: bool,
     /// This node accepts only nodes whose ring sequence number is below this. One node's high number thus does not close
     /// it to all others while the disk reserves more.
     pub ring_seq_limit: u64,
@@ -79,33 +79,42 @@ impl Detector {
             && self.hears(node, other, self.timing.dead_after, now)
     }
 
+    /// Chooses the facts for the next ring. The *survivors* are the members of the installed ring that can continue, and
+    /// all other nodes are *outsiders*. There are three cases:
+    ///
+    /// 1. A ring that may have quorum is broken, and its survivors first restore a majority among themselves.
+    /// 2. It is intact, or its survivors are a majority. Outsiders may join, but no survivor is dropped for one.
+    /// 3. Otherwise any clique of linked nodes may become the next ring.
     pub(in crate::totem) fn assess(&self, local: &LocalState, now: Time) -> Assessment {
         let missed_ring = self.missed_ring(local);
         let own_ring = (local.ring.seq, local.members - local.restarted);
         let (ring_seq, members) = missed_ring.unwrap_or(own_ring);
 
         // A member that is already in a later ring is an outsider.
-        let members = members.filter(|it| it == self.me || self.peers[it].ring_seq <= ring_seq);
+        let members =
+            members.filter(|node| node == self.me || self.peers[node].ring_seq <= ring_seq);
         let survivors = self.survivors(members, local, now);
         let links = self.links(survivors, members - survivors, local, now);
 
-        let is_clique = survivors.iter().all(|it| survivors.without(it).is_subset(links[it]));
-        let is_ring_intact = is_clique && survivors == local.members;
-        let is_working = is_ring_intact && local.operational;
-        let may_be_acting = local.quorate || missed_ring.is_some();
+        let are_all_linked =
+            survivors.iter().all(|node| survivors.without(node).is_subset(links[node]));
+        let is_ring_intact = are_all_linked && survivors == local.members;
+        let is_ring_running = is_ring_intact && local.operational;
+        let may_have_quorum = local.quorate || missed_ring.is_some();
 
-        // The survivors of a quorate ring first restore it among themselves, if they can. Outsiders join afterwards.
-        if may_be_acting && !is_working && (local.has_stopped_waiting || !is_clique) {
+        // Case 1. Survivors that are all linked first give restarting members the time to return.
+        let may_choose_now = local.is_restart_wait_over || !are_all_linked;
+        if may_have_quorum && !is_ring_running && may_choose_now {
             let topology = self.topology_among(survivors, &links);
             if self.is_majority(topology.best_ring()) {
                 return Assessment { is_ring_intact, topology };
             }
         }
 
-        // Survivors that are still a majority drop none of themselves in favour of an outsider.
-        let keeps_ring =
-            may_be_acting && (is_working || (is_clique && self.is_majority(survivors)));
-        let rings = self.present_rings(survivors, is_working || keeps_ring);
+        // Case 2 if `keeps_ring` is set, and otherwise case 3.
+        let is_linked_majority = are_all_linked && self.is_majority(survivors);
+        let keeps_ring = may_have_quorum && (is_ring_running || is_linked_majority);
+        let rings = self.present_rings(survivors, is_ring_running || keeps_ring);
         let links = self.usable_links(&links, &rings);
 
         let topology =

@@ -66,7 +66,7 @@ impl Detector {
         }
 
         let is_refusing = self.peers[member].is_refusing()
-            || listeners.iter().any(|listener| self.peers[listener].refused_by.contains(member));
+            || listeners.iter().any(|listener| self.peers[listener].closed_ports.contains(member));
         if is_refusing {
             self.timing.refused_after.min(self.timing.dead_after)
         } else {
@@ -82,7 +82,8 @@ impl Detector {
             return false;
         }
 
-        // If another member is interrupted too, the new ring would lack that one, which is owed its whole timeout.
+        // It is excluded early only if every other member has just been heard, is declared dead, or is excluded. Otherwise
+        // the new ring could drop a silent member before its failure timeout.
         listeners.without(self.me).iter().all(|other| {
             self.peers[other].is_declared_dead
                 || self.peers[other].is_excluded

@@ -42,7 +42,7 @@ pub(super) struct Peer {
     /// The nodes outside its ring that it accepts.
     pub(super) accepted: NodeSet,
     /// The nodes whose hosts refuse its packets.
-    pub(super) refused_by: NodeSet,
+    pub(super) closed_ports: NodeSet,
     pub(super) ring_seq: u64,
     pub(super) members: NodeSet,
     pub(super) operational: bool,

@@ -91,7 +91,7 @@ impl Cluster {
 
     fn counts(&mut self, id: NodeId) -> ListId {
         let mut counts = ListId::default();
-        self.world.with(id, |ring, _| counts = ring.register().counts());
+        self.world.with(id, |ring, _| counts = ring.register().list_in_force());
         counts
     }
 

@@ -319,7 +319,7 @@ impl World {
             node.writes.extract_if(.., |(at, _)| *at <= now).map(|(_, text)| text).collect();
         let disk = self.disks.entry(id).or_default();
         *disk = stored.iter().copied().fold(*disk, u64::max);
-        let standing = |ring: &Ring| self.log.then(|| (ring.state_name(), ring.chosen()));
+        let standing = |ring: &Ring| self.log.then(|| (ring.state_name(), ring.proposed_members()));
         let before = standing(&node.station.ring);
         let done =
             node.turn(now, &mut Nonsense(self.nonsense, &mut self.packet_rng), |ring, at| {
@@ -427,7 +427,7 @@ impl World {
             && self.nodes.get(&to).is_some_and(Option::is_none)
             && let Some(Some(node)) = self.nodes.get_mut(&from)
         {
-            node.station.ring.refused(to);
+            node.station.ring.on_port_unreachable(to);
         }
     }
 

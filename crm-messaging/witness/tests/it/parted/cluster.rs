@@ -56,7 +56,7 @@ impl Cluster {
     /// Whether a node knows that nobody can act by an older node list than the last one.
     pub fn counts(&mut self, id: u32) -> bool {
         let mut counts = ListId::default();
-        self.world.with(NodeId(id), |ring, _| counts = ring.register().counts());
+        self.world.with(NodeId(id), |ring, _| counts = ring.register().list_in_force());
         counts.ring == self.lists
     }
 

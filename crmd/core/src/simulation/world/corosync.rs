@@ -68,7 +68,17 @@ impl World {
         if let Some(engine) = &self.corosync {
             return engine.in_effect.get(&node).copied();
         }
-        Some(self.wires.as_mut()?.nodes.get_mut(&node)?.as_mut()?.station.ring.register().counts())
+        Some(
+            self.wires
+                .as_mut()?
+                .nodes
+                .get_mut(&node)?
+                .as_mut()?
+                .station
+                .ring
+                .register()
+                .list_in_force(),
+        )
     }
 
     /// Lets Corosync run up to this time, or until it has something for a daemon.

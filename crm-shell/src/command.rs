@@ -75,8 +75,10 @@ pub struct Command {
     pub aliases: &'static [&'static str],
     /// Names of old that still work, with a warning.
     pub old: &'static [&'static str],
-    /// How it is called. This also declares its options: the dispatcher refuses one that does not appear here.
+    /// How it is called. This also declares its options, for the dispatcher's check and for the command itself.
     pub usage: &'static str,
+    /// Further options in the same notation, which the help leaves out: short forms, and those of crmsh.
+    pub unlisted: &'static str,
     /// One line about it.
     pub about: &'static str,
     /// More about it.
@@ -109,6 +111,7 @@ impl Command {
             aliases: &[],
             old: &[],
             usage,
+            unlisted: "",
             about,
             help: "",
             arguments,
@@ -129,6 +132,12 @@ impl Command {
         self
     }
 
+    /// The same entry with options that its usage does not show.
+    pub const fn unlisted(mut self, options: &'static str) -> Command {
+        self.unlisted = options;
+        self
+    }
+
     /// The same entry with more help.
     pub const fn help(mut self, help: &'static str) -> Command {
         self.help = help;
@@ -137,6 +146,7 @@ impl Command {
 }
 
 /// A command and what it was called with.
+#[derive(Clone, Copy)]
 pub struct Call<'a> {
     /// The entry of the table.
     pub command: &'static Command,

@@ -3,11 +3,11 @@
 use crm_client::failure::{Failure, Outcome};
 use crm_client::history::{self, History};
 use crm_client::incident::{self, Analysis, Incident};
-use crm_language::message::Message;
 
 use crate::command::Call;
 use crate::history::session::past;
 use crate::session::Session;
+use crate::usage::Given;
 
 /// The long help of the command.
 pub const HELP: &str = "\
@@ -21,7 +21,6 @@ availability: the outages, the downtime and the mean time to recovery of each se
 --from: read a directory or an archive of 'crm report' instead of the cluster.
 It merges the histories of all reachable nodes, and requires the right to read the whole CIB.";
 
-#[derive(Default)]
 struct Request<'a> {
     /// With its position.
     name: Option<(usize, &'a str)>,
@@ -32,30 +31,19 @@ struct Request<'a> {
 }
 
 fn parse<'a>(call: &'a Call<'_>) -> Result<Request<'a>, Failure> {
-    let (mut request, now) = (Request::default(), jiff::Zoned::now());
-    let mut words = call.arguments.iter().map(|it| it.text.as_str()).enumerate();
-    while let Some((at, word)) = words.next() {
-        let wrong = |text: String| Failure::from(Message::error(text).at(call.place(at)));
-        let (option, inline) = word.split_once('=').map_or((word, None), |(a, b)| (a, Some(b)));
-        let mut value = |what: &str| {
-            let value = inline.or_else(|| Some(words.next()?.1)).filter(|it| !it.is_empty());
-            value.ok_or_else(|| wrong(format!("{option} needs {what}")))
-        };
-        match option {
-            "--since" => {
-                request.since_ms = Some(history::instant(value("a time")?, &now).map_err(wrong)?)
-            }
-            "--until" => {
-                request.until_ms = Some(history::instant(value("a time")?, &now).map_err(wrong)?)
-            }
-            "--from" => request.report = Some(value("a directory or an archive of 'crm report'")?),
-            "--markdown" if inline.is_none() => request.is_markdown = true,
-            _ if request.name.is_none() && !word.starts_with('-') => {
-                request.name = Some((at, word))
-            }
-            _ => return Err(call.usage()),
-        }
-    }
+    let given = Given::read(call)?;
+    let now = jiff::Zoned::now();
+    let request = Request {
+        name: given.operand()?.map(|name| (name.at, name.text)),
+        since_ms: given.last("--since", |time| history::instant(time, &now))?,
+        until_ms: given.last("--until", |time| history::instant(time, &now))?,
+        is_markdown: given.has("--markdown"),
+        report: given.last("--from", |path| match path {
+            "" => Err("--from needs a directory or an archive of 'crm report'".into()),
+            path => Ok(path),
+        })?,
+    };
+
     if request.since_ms.zip(request.until_ms).is_some_and(|(since, until)| since > until) {
         return Err("the period ends before it begins".into());
     }

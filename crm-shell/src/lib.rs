@@ -38,6 +38,7 @@ mod skill;
 pub mod status;
 pub mod table;
 pub mod unit;
+mod usage;
 mod what_if;
 
 pub use run::run;

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use crm_client::failure::{Failure, Outcome};
 use crm_client::history::{self, collect, report};
-use crm_language::message::Message;
 
 use crate::command::Call;
 use crate::session::Session;
+use crate::usage::Given;
 
 /// `report [<name>]`
 pub fn report(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -17,43 +17,25 @@ pub fn report(session: &mut Session, call: &Call<'_>) -> Outcome {
         );
     }
     crate::editor::settle(session)?;
+
+    let given = Given::read(call)?;
+    if let Some(option) = ["-u", "-X"].into_iter().find(|option| given.has(option)) {
+        let reason = "the other nodes are reached through the cluster, not by ssh";
+        return Err(format!("report: omit {option}: {reason}").into());
+    }
+
     let now = jiff::Zoned::now();
     let mut wanted = Vec::new();
-    let mut name = None;
-    let mut words = call.arguments.iter().enumerate();
-    while let Some((at, word)) = words.next() {
-        let wrong = |text: String| Failure::from(Message::error(text).at(call.place(at)));
-        match word.text.as_str() {
-            "-d" => wanted.push(Choice::Directory),
-            "-S" => wanted.push(Choice::Nodes(Vec::new())),
-            "-n" => {
-                let Some((_, names)) = words.next() else {
-                    return Err(wrong("report: -n requires the names of nodes".into()));
-                };
-                let names = names.text.split([' ', ',']).filter(|name| !name.is_empty());
-                wanted.push(Choice::Nodes(names.map(String::from).collect()));
-            }
-            // Collecting is always quick, and prints little.
-            "-Q" | "-v" => {}
-            option @ ("-f" | "-t") => {
-                let Some((_, time)) = words.next() else {
-                    return Err(wrong(format!("report: {option} requires a time")));
-                };
-                let time = history::instant(&time.text, &now).map_err(wrong)?;
-                wanted.push(if option == "-f" { Choice::From(time) } else { Choice::To(time) });
-            }
-            option @ ("-u" | "-X") => {
-                return Err(wrong(format!(
-                    "report: omit {option}: the other nodes are reached through the cluster, not by ssh"
-                )));
-            }
-            option if option.starts_with('-') => {
-                return Err(wrong(format!("report: no such option: {option}")));
-            }
-            _ if name.is_some() => return Err(call.usage()),
-            other => name = Some(other.to_string()),
-        }
+    wanted.extend(given.has("-d").then_some(Choice::Directory));
+    wanted.extend(given.has("-S").then(|| Choice::Nodes(Vec::new())));
+    for names in given.values("-n") {
+        let names = names.text.split([' ', ',']).filter(|name| !name.is_empty());
+        wanted.push(Choice::Nodes(names.map(String::from).collect()));
     }
+    wanted.extend(given.last("-f", |time| history::instant(time, &now))?.map(Choice::From));
+    wanted.extend(given.last("-t", |time| history::instant(time, &now))?.map(Choice::To));
+
+    let name = given.operand()?.map(|name| name.text.to_string());
     let stamp = now.strftime("%Y%m%d-%H%M%S");
     write(session, &name.unwrap_or_else(|| format!("crm-report-{stamp}")), &wanted)
 }

@@ -8,6 +8,7 @@ use crm_language::vocabulary::nearest;
 use crate::arguments;
 use crate::command::{Argument, Call, Command};
 use crate::level::Level;
+use crate::usage::{self, Given, Operand};
 
 const DRY_RUN: &str = "--dry-run";
 
@@ -47,27 +48,8 @@ const WITH_VERB: Commands = &[
 ];
 
 /// Commands that refuse unknown options themselves, and accept many of crmsh's that their usage does not list.
-const OWN_PARSER: Commands = &[
-    (Level::Root, &["status", "import", "report"]),
-    (
-        Level::Cluster,
-        &["init", "geo-init", "geo-join", "geo-init-arbitrator", "crash_test", "health"],
-    ),
-];
-
-/// Options that a usage does not list: short forms, and those of crmsh.
-const UNLISTED: &[(Level, &str, &[&str])] = &[
-    (Level::Configure, "delete", &["-f"]),
-    (Level::Configure, "get_property", &["-t"]),
-    (Level::Node, "maintenance", &["--all"]),
-    (Level::Node, "ready", &["--all"]),
-    (Level::Cluster, "join", &["-c", "--cluster-node", "-i", "--interface", "--use-ssh-agent"]),
-    (Level::Cluster, "join", &["-q", "--quiet"]),
-    (Level::Cluster, "delete", &["-c", "--cluster-node", "-q", "--quiet"]),
-    (Level::Cib, "new", &["--force"]),
-    (Level::Template, "delete", &["--force"]),
-    (Level::History, "refresh", &["--force"]),
-];
+const OWN_PARSER: Commands =
+    &[(Level::Root, &["status"]), (Level::Cluster, &["init", "crash_test", "health"])];
 
 /// The position of an argument that may be any text.
 const FREE_TEXT: &[(Level, &str, usize)] = &[
@@ -91,8 +73,7 @@ pub fn changes(level: Level, call: &Call<'_>) -> bool {
     if level == Level::Root && command.name == "lvs" {
         return crate::lvs::changes(call);
     }
-    let is_preview =
-        takes(level, command, DRY_RUN) && call.arguments.iter().any(|it| it.text == DRY_RUN);
+    let is_preview = Given::read(call).is_ok_and(|given| given.has(DRY_RUN));
     let only_shows =
         is_among(WITH_VERB, level, command) && matches!(call.get(1), Some("show" | "check"));
     match MOSTLY_HARMLESS.iter().any(|(at, _)| *at == level) {
@@ -135,29 +116,6 @@ pub fn without_empty_arguments(command: &Command, given: &[Word]) -> Vec<Word> {
     kept
 }
 
-/// The options in a usage, each with whether the next word is its value.
-fn listed(usage: &str) -> impl Iterator<Item = (&str, bool)> {
-    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_';
-    let starts = usage.match_indices('-').map(|(at, _)| at);
-    starts.filter(move |at| usage[..*at].ends_with(is_separator)).map(move |at| {
-        let rest = &usage[at..];
-        let (name, after) = rest.split_at(rest.find(is_separator).unwrap_or(rest.len()));
-        (name, after.starts_with(" <") || after.starts_with(" \""))
-    })
-}
-
-/// `-m` stands for `--reason`.
-fn long_form(word: &str) -> &str {
-    if word == "-m" { "--reason" } else { word.split('=').next().unwrap_or(word) }
-}
-
-fn takes(level: Level, command: &Command, option: &str) -> bool {
-    let is_unlisted = |(at, name, options): &(Level, &str, &[&str])| {
-        (*at, *name) == (level, command.name) && options.contains(&option)
-    };
-    listed(command.usage).any(|(name, _)| name == option) || UNLISTED.iter().any(is_unlisted)
-}
-
 /// A negative number or score is none.
 fn is_option(word: &str, allows_short: bool) -> bool {
     let is_name = |text: &str| text.starts_with(|c: char| c.is_ascii_alphabetic());
@@ -193,19 +151,21 @@ impl ShellOption {
 /// # Errors
 /// There is one.
 pub fn check_options(level: Level, call: &Call<'_>) -> Result<Vec<(usize, ShellOption)>, Failure> {
-    let (command, mut own) = (call.command, Vec::new());
+    let command = call.command;
     let is_statement = matches!(command.complete, [Argument::Statement(_)]);
     let is_free = |at: usize| {
         FREE_TEXT.contains(&(level, command.name, at))
             || (at == 3 && is_among(WITH_VERB, level, command))
     };
-    let mut words = call.arguments.iter().enumerate().take_while(|(_, word)| word.text != "--");
-    while let Some((at, word)) = words.next() {
-        let option = long_form(&word.text);
+
+    let mut own = Vec::new();
+    let operands = Given::read(call)?.operands.into_iter();
+    for Operand { at, text } in operands.take_while(|word| word.text != "--") {
+        let option = text.split('=').next().unwrap_or(text);
         let is_help =
             matches!(option, "--help" | "-h") && matches!(command.name, "property" | "help");
         let is_left_to_command = is_among(OWN_PARSER, level, command) && option != DRY_RUN;
-        if word.quoted
+        if call.arguments[at].quoted
             || (is_free(at) && !matches!(option, DRY_RUN | "--dryrun"))
             || is_help
             || is_left_to_command
@@ -213,23 +173,18 @@ pub fn check_options(level: Level, call: &Call<'_>) -> Result<Vec<(usize, ShellO
         {
             continue;
         }
-        if !takes(level, command, option) {
-            own.push((
-                at,
-                ShellOption::named(&word.text)
-                    .ok_or_else(|| unknown(call, option).at(call.place(at)))?,
-            ));
-        }
-        if !word.text.contains('=') && listed(command.usage).any(|it| it == (option, true)) {
-            words.next();
-        }
+
+        let Some(shell_option) = ShellOption::named(text) else {
+            return Err(unknown(call, option).at(call.place(at)).into());
+        };
+        own.push((at, shell_option));
     }
     Ok(own)
 }
 
 fn unknown(call: &Call<'_>, option: &str) -> Message {
-    let command = call.command;
-    let help = match (option, nearest(option, listed(command.usage).map(|(name, _)| name))) {
+    let listed = usage::options_in(call.command.usage).map(|declared| declared.spelling);
+    let help = match (option, nearest(option, listed)) {
         (DRY_RUN, _) => "to preview a change, use 'configure commit --dry-run', 'apply --dry-run' or a shadow CIB".into(),
         ("--json", _) => format!("put it before the command: crm {option} ..."),
         (_, Some(near)) => format!("did you mean {near}?"),
@@ -249,9 +204,7 @@ mod tests {
         let named = lists
             .into_iter()
             .flat_map(|(level, names)| names.iter().map(move |name| (level, *name)));
-        let named = named
-            .chain(UNLISTED.iter().map(|it| (it.0, it.1)))
-            .chain(FREE_TEXT.iter().map(|it| (it.0, it.1)));
+        let named = named.chain(FREE_TEXT.iter().map(|it| (it.0, it.1)));
         for (level, name) in named {
             assert!(level.commands().iter().any(|it| it.name == name), "{level:?} {name}");
         }
@@ -279,7 +232,7 @@ mod tests {
             Level::ALL.iter().flat_map(|level| level.commands().iter().map(move |it| (*level, it)))
         {
             let is_accepted = |option: &str| {
-                let text = format!("{} a b {option}", command.name);
+                let text = format!("{} a b {option} c", command.name);
                 let words = crm_language::words(&text, 0).unwrap();
                 let source = std::rc::Rc::default();
                 check_options(
@@ -296,7 +249,7 @@ mod tests {
             );
             assert_eq!(is_accepted(DRY_RUN), command.usage.contains(DRY_RUN), "{}", command.usage);
             assert!(
-                listed(command.usage).all(|(option, _)| is_accepted(option)),
+                usage::options_in(command.usage).all(|option| is_accepted(option.spelling)),
                 "{}",
                 command.usage
             );

@@ -16,7 +16,8 @@ use serde_json::json;
 use crate::assess::commit as failover;
 use crate::command::Call;
 use crate::editor::{self, open};
-use crate::levels::configure::revisions::with_reason;
+use crate::usage::Given;
+
 use crate::request::{terms, with_client};
 use crate::session::Session;
 
@@ -34,7 +35,6 @@ pub const HELP: &str = "Shows the difference and its effects, and commits. Stand
 /// How long the search for new single points of failure may take.
 const FAILOVER_BUDGET: Duration = Duration::from_secs(10);
 
-#[derive(Default)]
 struct Request {
     files: Vec<String>,
     reason: String,
@@ -45,37 +45,38 @@ struct Request {
     rollback: Option<Duration>,
 }
 
-fn request(call: &Call<'_>) -> Result<Request, Failure> {
-    let (words, reason) = with_reason(call)?;
-    let mut request = Request { reason, ..Request::default() };
-    for word in words {
-        match (word.as_str(), word.split_once('=')) {
-            ("--dry-run", _) => request.is_dry_run = true,
-            ("--json", _) => {}
-            ("--prune", _) => request.prunes = true,
-            ("--no-disruption", _) => request.forbids_disruption = true,
-            ("--wait", _) => request.waits = true,
-            ("--rollback-on-failure", _) => request.rollback = Some(WAIT),
-            (_, Some(("--rollback-on-failure", time))) => {
-                let wrong = |_| format!("'{time}' is not a time such as 90s or 5m");
-                request.rollback = Some(revisions::confirmation_time(Some(time)).map_err(wrong)?);
-            }
-            _ if word.starts_with("--") => return Err(call.usage()),
-            _ => request.files.push(word.clone()),
-        }
-    }
-    if request.files.is_empty() { Err(call.usage()) } else { Ok(request) }
+fn request(given: &Given<'_>) -> Result<Request, Failure> {
+    const ROLLBACK: &str = "--rollback-on-failure";
+    let rollback_time = given.last(ROLLBACK, |time| {
+        revisions::confirmation_time(Some(time))
+            .map_err(|_| format!("'{time}' is not a time such as 90s or 5m"))
+    })?;
+
+    Ok(Request {
+        files: given.words().into_iter().map(String::from).collect(),
+        reason: given.reason(),
+        is_dry_run: given.has("--dry-run"),
+        prunes: given.has("--prune"),
+        forbids_disruption: given.has("--no-disruption"),
+        waits: given.has("--wait"),
+        rollback: given.has(ROLLBACK).then(|| rollback_time.unwrap_or(WAIT)),
+    })
 }
 
 /// The command.
 pub fn apply(session: &mut Session, call: &Call<'_>) -> Outcome {
     editor::settle(session)?;
     session.editor = None;
+    let given = Given::read(call)?;
     let was_json = session.printer.json;
-    session.printer.json |= call.texts().iter().any(|word| word == "--json");
-    let outcome = match call.texts() == ["--export"] {
-        true => export::print(session),
-        false => request(call).and_then(|request| run(session, &request)),
+    session.printer.json |= given.has("--json");
+
+    let outcome = match (given.has("--export"), call.arguments.len()) {
+        (true, 1) => export::print(session),
+        (false, _) if !given.operands.is_empty() => {
+            request(&given).and_then(|request| run(session, &request))
+        }
+        _ => Err(call.usage()),
     };
     (session.editor, session.printer.json) = (None, was_json);
     outcome

@@ -12,11 +12,11 @@ use crm_client::problems;
 use crm_client::service::Service;
 use crm_client::sys::{Interrupts, interrupted};
 use crm_core::cib::Element;
-use crm_language::message::Message;
 use crm_messaging::config::ClusterConf;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::session::{Call, Failure, Outcome, Session};
+use crate::usage::Given;
 use crm_client::predict::{Predictor, Snapshot};
 
 /// The text of `help assess`.
@@ -34,7 +34,6 @@ unclean. With resources, only their services count.
 /// A shorter assessment shows no progress bar.
 const QUIET: Duration = Duration::from_secs(1);
 
-#[derive(Default)]
 struct Options {
     scope: Scope,
     all: bool,
@@ -44,37 +43,28 @@ struct Options {
 }
 
 fn parse(call: &Call<'_>) -> Result<Options, Failure> {
-    let mut options = Options::default();
-    let mut words = call.arguments.iter().map(|word| word.text.as_str()).enumerate();
-    while let Some((at, word)) = words.next() {
-        let wrong = |text: String| Failure::from(Message::error(text).at(call.place(at)));
-        let (name, attached) =
-            word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
-        let mut value = |what: &str| {
-            let value = attached.or_else(|| words.next().map(|(_, word)| word));
-            value.ok_or_else(|| wrong(format!("{name} requires {what}")))
-        };
-        match name {
-            "--all" if attached.is_none() => options.all = true,
-            "--cib" => options.cib = Some(value("a file")?.into()),
-            "--conf" => options.conf = Some(value("a file")?.into()),
-            "--depth" => match value("1 or 2")? {
-                depth @ ("1" | "2") => options.scope.pairs = depth == "2",
-                other => return Err(wrong(format!("--depth is 1 or 2, not '{other}'"))),
-            },
-            "--fence-time" => {
-                let text = value("a time")?;
-                let time = crm_core::scalar::milliseconds(text).filter(|ms| *ms <= 3_600_000);
-                let invalid = || {
-                    wrong(format!("--fence-time is a time such as 8s, of at most 1h, not '{text}'"))
-                };
-                options.fence_time = Some(Duration::from_millis(time.ok_or_else(invalid)?));
-            }
-            _ if word.starts_with('-') => return Err(call.usage()),
-            _ => options.scope.resources.push(word.into()),
-        }
-    }
-    Ok(options)
+    let given = Given::read(call)?;
+    let pairs = given.last("--depth", |depth| match depth {
+        "1" | "2" => Ok(depth == "2"),
+        _ => Err(format!("--depth is 1 or 2, not '{depth}'")),
+    })?;
+    let fence_time = given.last("--fence-time", |text| {
+        let time = crm_core::scalar::milliseconds(text).filter(|ms| *ms <= 3_600_000);
+        time.map(Duration::from_millis).ok_or_else(|| {
+            format!("--fence-time is a time such as 8s, of at most 1h, not '{text}'")
+        })
+    })?;
+
+    let mut scope = Scope::default();
+    scope.resources.extend(given.words().into_iter().map(String::from));
+    scope.pairs = pairs == Some(true);
+    Ok(Options {
+        scope,
+        all: given.has("--all"),
+        cib: given.value("--cib").map(String::from),
+        conf: given.value("--conf").map(String::from),
+        fence_time,
+    })
 }
 
 fn read_conf(path: &str) -> Result<ClusterConf, Failure> {

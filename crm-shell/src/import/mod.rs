@@ -8,12 +8,14 @@ use std::rc::Rc;
 use crm_import::account::{At, Concern};
 use crm_import::cluster::is_host_name;
 use crm_import::{Import, Input, Options, Refusal};
+use crm_language::Word;
 use crm_language::message::{Message, Place, Source};
 use crm_messaging::config::MAX_LINKS;
 use crm_messaging::join::Token;
 use crm_messaging::totem::wire::MAX_NODES;
 
 use crate::session::{Call, Failure, Outcome, Session};
+use crate::usage::Given;
 
 mod apply;
 mod assessment;
@@ -107,6 +109,10 @@ fn read_inputs(word: &str) -> Result<Vec<Input>, String> {
     paths.iter().map(|path| read(path)).collect()
 }
 
+/// The options that only the long help shows.
+pub const OPTIONS: &str = "[--json] [--join <member>] [--token <token>] [--profile <name>] [--accept <risks>] \
+    [--partition <choice>] [--reload <system>]";
+
 /// `recorded` takes the place of the call's own arguments.
 fn request(
     session: &mut Session,
@@ -118,63 +124,23 @@ fn request(
     request.options.local = host.to_string_lossy().into_owned();
     request.options.nodes =
         std::env::var("NODES").ok().and_then(|text| nodes(&text)).unwrap_or_default();
-    let is_typed = recorded.is_none();
-    let words =
-        recorded.unwrap_or_else(|| call.arguments.iter().map(|word| word.text.clone()).collect());
-    let mut words = words.iter().map(String::as_str).enumerate();
-    while let Some((at, word)) = words.next() {
-        let wrong = |text: String| {
-            Failure::from(Message::error(text).at(call.place(if is_typed { at } else { 0 })))
-        };
-        let (option, attached) =
-            word.split_once('=').map_or((word, None), |(option, value)| (option, Some(value)));
-        let mut value = || {
-            attached
-                .or_else(|| Some(words.next()?.1))
-                .ok_or_else(|| wrong(format!("{option} needs a value")))
-        };
-        match option {
-            "--apply" => request.options.applies = true,
-            "--json" => session.printer.json = true,
-            "--output" => request.output = Some(value()?.to_owned()),
-            "--join" => request.member = Some(value()?.to_owned()),
-            "--token" => {
-                request.token =
-                    Some(value()?.parse::<Token>().map_err(|error| wrong(error.to_string()))?)
-            }
-            "--nodes" => {
-                request.options.nodes =
-                    nodes(value()?).ok_or_else(|| wrong("--nodes takes NAME=IP ...".into()))?
-            }
-            "--profile" => match value()? {
-                profile @ ("fast" | "default" | "calm") => {
-                    request.profile = Some(profile.to_owned())
-                }
-                _ => return Err(wrong("--profile is fast, default or calm".into())),
-            },
-            "--accept" => {
-                for name in value()?.split(',') {
-                    let concern = refusal::ACCEPTABLE.iter().find(|(own, _)| *own == name);
-                    let unknown =
-                        || wrong("--accept is failover, data, or both with a comma".into());
-                    request.accepted.push(concern.ok_or_else(unknown)?.1);
-                }
-            }
-            "--partition" => match value()? {
-                choice @ ("serve" | "wait") => {
-                    (request.has_chosen_partition, request.options.waits_in_partition) =
-                        (true, choice == "wait")
-                }
-                _ => return Err(wrong("--partition is serve or wait".into())),
-            },
-            _ if word.starts_with("--") => {
-                return Err(wrong(format!(
-                    "unknown option {option}; 'crm help import' lists them"
-                )));
-            }
-            _ => request.inputs.extend(read_inputs(word).map_err(wrong)?),
-        }
+
+    let span = call.arguments.first().unwrap_or(call.name).span.clone();
+    let as_word = |text| Word { text, span: span.clone(), quoted: false };
+    let recorded: Option<Vec<Word>> =
+        recorded.map(|texts| texts.into_iter().map(as_word).collect());
+    let given =
+        Given::read(&Call { arguments: recorded.as_deref().unwrap_or(call.arguments), ..*call })?;
+    if given.has("--reload") {
+        return Err(call.usage());
     }
+
+    session.printer.json |= given.has("--json");
+    request.take_options(&given)?;
+    for file in &given.operands {
+        request.inputs.extend(read_inputs(file.text).map_err(|text| given.error_at(*file, text))?);
+    }
+
     if request.options.applies
         && let Ok(state) = session.access.state(None)
     {
@@ -192,6 +158,45 @@ fn request(
 }
 
 impl Request {
+    fn take_options(&mut self, given: &Given<'_>) -> Outcome {
+        self.options.applies = given.has("--apply");
+        self.output = given.value("--output").map(String::from);
+        self.member = given.value("--join").map(String::from);
+        self.token = given
+            .last("--token", |text| text.parse::<Token>().map_err(|error| error.to_string()))?;
+        self.profile = given.last("--profile", |profile| match profile {
+            "fast" | "default" | "calm" => Ok(profile.to_owned()),
+            _ => Err("--profile is fast, default or calm".into()),
+        })?;
+
+        let listed =
+            given.last("--nodes", |text| nodes(text).ok_or("--nodes takes NAME=IP ...".into()))?;
+        if let Some(listed) = listed {
+            self.options.nodes = listed;
+        }
+
+        for names in given.values("--accept") {
+            for name in names.text.split(',') {
+                let Some((_, concern)) = refusal::ACCEPTABLE.iter().find(|(own, _)| *own == name)
+                else {
+                    return Err(given.error_at(
+                        names,
+                        "--accept is failover, data, or both with a comma".into(),
+                    ));
+                };
+                self.accepted.push(*concern);
+            }
+        }
+
+        let waits = given.last("--partition", |choice| match choice {
+            "serve" | "wait" => Ok(choice == "wait"),
+            _ => Err("--partition is serve or wait".into()),
+        })?;
+        self.has_chosen_partition = waits.is_some();
+        self.options.waits_in_partition = waits == Some(true);
+        Ok(())
+    }
+
     /// The options with which the user has decided something that every further import needs too.
     fn choices(&self) -> Vec<String> {
         let mut words = Vec::new();

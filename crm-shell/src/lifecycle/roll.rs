@@ -25,6 +25,7 @@ use crate::conf_file;
 use crate::request::{terms, with_client};
 use crate::session::Session;
 use crate::setup::init;
+use crate::usage::{self, Given};
 
 const RECORD: &str = crm_client::problems::unfinished::ROLL;
 /// How long each step may take unless `--timeout` is given.
@@ -109,20 +110,21 @@ fn set_standby(cib: &mut Element, node: &str, value: &str) {
 }
 
 fn parse(call: &Call<'_>) -> Result<Roll, Failure> {
-    let words = call.texts();
-    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
-    let command = match words.get(end + 1..).unwrap_or_default() {
-        [line] => line.clone(),
-        words => words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" "),
+    let given = Given::read(call)?;
+    let command = match given.words()[..] {
+        [] => String::new(),
+        ["--", line] => line.to_string(),
+        ["--", ref words @ ..] => Vec::from_iter(words.iter().map(|word| quote(word))).join(" "),
+        _ => return Err(call.usage()),
     };
-    let mut roll = Roll { command, reboot: false, timeout: TIMEOUT };
-    for word in &words[..end] {
-        match word.strip_prefix("--timeout=").map(str::parse::<u32>) {
-            Some(Ok(seconds)) if seconds > 0 => roll.timeout = Duration::from_secs(seconds.into()),
-            None if word == "--reboot" => roll.reboot = true,
-            _ => return Err(call.usage()),
-        }
+
+    let seconds = given.last("--timeout", usage::seconds)?;
+    if seconds == Some(0) || given.has("--abort") {
+        return Err(call.usage());
     }
+    let timeout = seconds.map_or(TIMEOUT, |seconds| Duration::from_secs(seconds.into()));
+
+    let roll = Roll { command, reboot: given.has("--reboot"), timeout };
     if roll.command.trim().is_empty() && !roll.reboot { Err(call.usage()) } else { Ok(roll) }
 }
 

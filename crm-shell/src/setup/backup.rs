@@ -24,6 +24,7 @@ use crate::progress::Progress;
 use crate::request::with_client;
 use crate::session::Session;
 use crate::setup::{init, leftovers, membership};
+use crate::usage::Given;
 use crate::{daemon, editor};
 
 /// `cluster backup <file>`
@@ -60,9 +61,9 @@ struct Request {
 }
 
 fn request(call: &Call<'_>) -> Result<Request, Failure> {
-    let mut words = call.texts();
-    let is_dry_run = words.iter().any(|word| word == "--dry-run");
-    words.retain(|word| word != "--dry-run");
+    let given = Given::read(call)?;
+    let is_dry_run = given.has("--dry-run");
+    let words = given.words();
     let Some((file, moved)) = words.split_first() else { return Err(call.usage()) };
     let path = std::path::absolute(file).map_err(|error| format!("{file}: {error}"))?;
     let backup = Backup::read(&path)?;

@@ -19,6 +19,7 @@ use crate::session::Session;
 use crate::setup::cluster_fs::{self, ClusterFs};
 use crate::setup::membership::{self, Membership};
 use crate::setup::{admin_ip, join, leftovers, options};
+use crate::usage::{Given, Operand};
 
 /// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').
 pub(crate) const KEY_BYTES: usize = 256;
@@ -37,6 +38,22 @@ struct Wanted {
     file_system: Option<ClusterFs>,
 }
 
+/// The options of crmsh. The flags have no effect here: nothing is asked, notes go to standard error, neither ssh keys nor
+/// csync2 are set up, and unicast is the default.
+pub const OPTIONS_OF_CRMSH: &str = "[-n|--name <cluster>] [-i|--interface <name>] [-A|--admin-ip <ip>] \
+    [-t|--transport <name>] [-g|--gfs2-device <device>] [-o|--ocfs2-device <device>] [-m|--mount-point <directory>] \
+    [-y|--yes] [-q|--quiet] [-x|--skip-csync2-sync] [-u|--unicast] [--use-ssh-agent] [--no-overwrite-sshkey]";
+
+/// The setting for which an option stands.
+const SETTINGS: [(&str, &str); 6] = [
+    ("--name", "name"),
+    ("--admin-ip", "--admin-ip"),
+    ("--transport", "transport"),
+    ("--gfs2-device", "gfs2"),
+    ("--ocfs2-device", "ocfs2"),
+    ("--mount-point", "mount-point"),
+];
+
 fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
     let mut out = Wanted {
         cluster: "cluster".into(),
@@ -47,27 +64,27 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
         schema: None,
         file_system: None,
     };
+    let given = Given::read(call)?;
+    match given.values("--interface")[..] {
+        [] => {}
+        [only] => out.address = Some(options::interface_address(call, only)?),
+        [_, second, ..] => return Err(options::unexpected(call, second.at - 1)),
+    }
+
+    let mut settings = Vec::new();
+    for (option, key) in SETTINGS {
+        settings.extend(given.values(option).into_iter().map(|value| (key, value)));
+    }
+    for word in &given.operands {
+        let (key, text) = word.text.split_once('=').unwrap_or_default();
+        settings.push((key, Operand { text, ..*word }));
+    }
+
     let mut mount_point = None;
-    let mut words = call.arguments.iter().map(|word| &*word.text).enumerate();
-    while let Some((at, word)) = words.next() {
-        let (key, value) = match word {
-            _ if options::IMPLIED.contains(&word) => continue,
-            "-i" | "--interface" if out.address.is_none() => {
-                out.address = Some(options::interface_address(call, at + 1)?);
-                words.next();
-                continue;
-            }
-            "-n" | "--name" => ("name", words.next().unwrap_or_default().1),
-            "-A" | "--admin-ip" => ("--admin-ip", words.next().unwrap_or_default().1),
-            "-t" | "--transport" => ("transport", words.next().unwrap_or_default().1),
-            "-g" | "--gfs2-device" => ("gfs2", words.next().unwrap_or_default().1),
-            "-o" | "--ocfs2-device" => ("ocfs2", words.next().unwrap_or_default().1),
-            "-m" | "--mount-point" => ("mount-point", words.next().unwrap_or_default().1),
-            _ => word.split_once('=').unwrap_or_default(),
-        };
+    for (key, Operand { at, text: value }) in settings {
         match (key, value) {
             (_, "") => return Err(options::unexpected(call, at)),
-            ("name" | "--name", _) => out.cluster = value.into(),
+            ("name", _) => out.cluster = value.into(),
             ("node", _) => out.node = Some(value.into()),
             ("address" | "--admin-ip", _) => {
                 let wrong = Message::error(format!("'{value}' is not an IP address"));

@@ -25,6 +25,7 @@ use crate::session::Session;
 use crate::setup::membership::{self, Membership};
 use crate::setup::options;
 use crate::setup::{init, remote};
+use crate::usage::{Given, Operand};
 use crate::{conf_file, daemon};
 
 /// The member has to change the node list of the cluster before it answers.
@@ -95,42 +96,32 @@ struct Wanted {
 }
 
 fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
-    let (mut member, mut token, mut name, mut addresses) = (None, None, None, Vec::new());
-    let (mut is_remote, mut port) = (false, None);
-    let mut words = call.arguments.iter().enumerate().peekable();
-    while let Some((at, word)) = words.next() {
-        let read = |text: &str, at: usize| {
-            let token = text.parse::<Token>().map_err(|e| Message::error(e.to_string()));
-            token.map_err(|wrong| Failure::from(wrong.at(call.place(at))))
-        };
-        match word.text.split_once('=') {
-            Some(("--token", text)) => token = Some(read(text, at)?),
+    let given = Given::read(call)?;
+    let is_remote = given.has("--remote");
+    let token =
+        given.last("--token", |text| text.parse::<Token>().map_err(|error| error.to_string()))?;
+    let host = given.value("--cluster-node");
+    let mut member = host.map(|host| host.strip_prefix("root@").unwrap_or(host).to_owned());
+
+    let mut addresses = Vec::new();
+    for interface in given.values("--interface") {
+        addresses.push(options::interface_address(call, interface)?.to_string());
+    }
+
+    let (mut name, mut port) = (None, None);
+    for word @ &Operand { at, text } in &given.operands {
+        match text.split_once('=') {
             Some(("name", text)) if !text.is_empty() => name = Some(text.to_string()),
             Some(("address", text)) => addresses = text.split(',').map(str::to_string).collect(),
             Some(("port", text)) => {
-                let wrong = |why| Failure::from(Message::error(why).at(call.place(at)));
-                port = Some(enrollment::parse_port(text).map_err(wrong)?);
+                port =
+                    Some(enrollment::parse_port(text).map_err(|why| given.error_at(*word, why))?);
             }
-            None if word.text == "--remote" => is_remote = true,
-            None if options::IMPLIED.contains(&&*word.text) => {}
-            None if matches!(&*word.text, "-c" | "--cluster-node") && member.is_none() => {
-                let host = &words.next().ok_or_else(|| call.usage())?.1.text;
-                member = Some(host.strip_prefix("root@").unwrap_or(host).to_owned());
-            }
-            None if matches!(&*word.text, "-i" | "--interface") => {
-                addresses.push(options::interface_address(call, at + 1)?.to_string());
-                words.next();
-            }
-            None if word.text == "--token" => {
-                let (at, text) = words.next().ok_or_else(|| call.usage())?;
-                token = Some(read(&text.text, at)?);
-            }
-            None if member.is_none() && !word.text.starts_with('-') => {
-                member = Some(word.text.clone());
-            }
+            None if member.is_none() && !text.starts_with('-') => member = Some(text.to_string()),
             _ => return Err(options::unexpected(call, at)),
         }
     }
+
     let Some(member) = member else { return Err(call.usage()) };
     if is_remote && addresses.len() > 1 {
         return Err("a remote node has one address".into());

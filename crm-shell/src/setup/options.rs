@@ -6,20 +6,7 @@ use crm_client::failure::Failure;
 use crm_language::message::Message;
 
 use crate::command::Call;
-
-/// Nothing is asked, notes go to standard error, neither ssh keys nor csync2 are set up, and unicast is the default.
-pub(super) const IMPLIED: &[&str] = &[
-    "-y",
-    "--yes",
-    "-q",
-    "--quiet",
-    "-x",
-    "--skip-csync2-sync",
-    "--use-ssh-agent",
-    "--no-overwrite-sshkey",
-    "-u",
-    "--unicast",
-];
+use crate::usage::Operand;
 
 /// Options for which there are other commands.
 const REPLACED: &[(&[&str], &str)] = &[
@@ -48,8 +35,11 @@ pub(super) fn unexpected(call: &Call<'_>, at: usize) -> Failure {
 }
 
 /// The address that the argument of `-i` stands for.
-pub(super) fn interface_address(call: &Call<'_>, at: usize) -> Result<IpAddr, Failure> {
-    let name = &call.arguments.get(at).ok_or_else(|| call.usage())?.text;
+pub(super) fn interface_address(
+    call: &Call<'_>,
+    interface: Operand<'_>,
+) -> Result<IpAddr, Failure> {
+    let Operand { at, text: name } = interface;
     name.parse().ok().or_else(|| own_address(Some(name))).ok_or_else(|| {
         let text =
             format!("this machine has no interface '{name}' with an address that others can reach");

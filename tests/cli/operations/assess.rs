@@ -45,7 +45,7 @@ fn a_finding_or_bad_input_fails_the_command() {
     for (command, succeeds, text) in [
         ("assess web --fence-time=2s", true, "No single point of failure"),
         ("assess --depth 2", false, "a fails and b fails"),
-        ("assess --depth", false, "--depth requires 1 or 2"),
+        ("assess --depth", false, "--depth requires a value"),
         ("assess --fence-time soon", false, "not 'soon'"),
         ("assess --cib /nonexistent", false, "/nonexistent"),
         ("assess nothing", false, "nothing is not a configured service"),

@@ -17,6 +17,7 @@ use crate::level::Level;
 use crate::levels::configure::print_changes;
 use crate::request::{terms, with_client};
 use crate::session::Session;
+use crate::usage::Given;
 
 const SHADOW: &[Argument] = &[Argument::Shadow];
 
@@ -29,7 +30,8 @@ pub const COMMANDS: &[Command] = &[
         (0, Some(4)),
         &[Argument::Any, Argument::OneOf(&["withstatus", "force", "empty"])],
         Action::Run(new),
-    ),
+    )
+    .unlisted("[--force]"),
     Command::new(
         "use",
         "use [<name>]",
@@ -174,15 +176,13 @@ pub fn switch(session: &mut Session, name: Option<&str>) -> Outcome {
 }
 
 fn new(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let words: Vec<String> = call.texts().iter().map(|it| it.replace("--force", "force")).collect();
-    let has = |w: &str| words.iter().any(|x| x == w);
-    let name = words
-        .iter()
-        .find(|w| !matches!(w.as_str(), "withstatus" | "force" | "empty"))
-        .cloned()
-        .unwrap_or_else(|| "test".into());
+    let given = Given::read(call)?;
+    let words = given.words();
+    let has = |keyword: &str| words.contains(&keyword);
+    let named = words.iter().find(|word| !matches!(**word, "withstatus" | "force" | "empty"));
+    let name = named.map_or("test", |name| *name).to_string();
     let file = path(&name)?;
-    if file.exists() && !has("force") && !session.options.force {
+    if file.exists() && !has("force") && !given.has("--force") && !session.options.force {
         return Err(Message::error(format!("shadow CIB {name} already exists"))
             .at(call.place(0))
             .help("use 'force' to replace it, or 'cib use' to continue with it")
@@ -228,12 +228,9 @@ fn diff(session: &mut Session, _call: &Call<'_>) -> Outcome {
 }
 
 fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (options, mut names): (Vec<_>, Vec<_>) =
-        call.texts().into_iter().partition(|word| word == "--dry-run");
-    if names.len() > 1 {
-        return Err(call.usage());
-    }
-    let Some(name) = names.pop().or(session.shadow.clone()) else {
+    let given = Given::read(call)?;
+    let named = given.operand()?.map(|name| name.text.to_string());
+    let Some(name) = named.or(session.shadow.clone()) else {
         return Err("no copy is in use, and none is named".into());
     };
     let file = existing(call, &name)?;
@@ -242,7 +239,7 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
         .map_err(|e| Failure::from(format!("could not open {}: {e}", file.display())))?;
     let shadow =
         cib::parse(&text).map_err(|e| Failure::from(format!("{}: {e}", file.display())))?;
-    if !options.is_empty() {
+    if given.has("--dry-run") {
         return preview_copy(session, &shadow);
     }
     let in_use = std::mem::replace(&mut session.access, origin());

@@ -10,35 +10,27 @@ use serde_json::{Value, json};
 use crate::command::Call;
 use crate::conf_file::on_corosync;
 use crate::session::Session;
+use crate::usage::Given;
 
 /// `cluster diff <file> [--checksum] [<node> ...]`.
 pub fn cluster_diff(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (options, words) = options_and_words(call);
+    let given = Given::read(call)?;
+    let words = given.words();
     let Some((file, nodes)) = words.split_first() else {
         return Err(Message::error("expected a file").at(call.place(0)).into());
     };
-    compare(session, file, &options, nodes)
+    compare(session, file, given.has("--checksum"), nodes)
 }
 
 /// `corosync diff [--checksum] [<node> ...]`.
 pub fn corosync_diff(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (options, nodes) = options_and_words(call);
-    compare(session, "", &options, &nodes)
-}
-
-fn options_and_words<'a>(call: &Call<'a>) -> (Vec<&'a str>, Vec<&'a str>) {
-    call.arguments.iter().map(|w| w.text.as_str()).partition(|w| w.starts_with("--"))
+    let given = Given::read(call)?;
+    compare(session, "", given.has("--checksum"), &given.words())
 }
 
 /// Compares a file, by default cluster.conf, of some nodes, by default all, with that of this node,
 /// if it is among them or only one other is named; else with that of the first.
-fn compare(session: &mut Session, file: &str, options: &[&str], nodes: &[&str]) -> Outcome {
-    if let Some(other) = options.iter().find(|o| **o != "--checksum") {
-        return Err(Message::error(format!("unknown option '{other}'"))
-            .help("the only one is --checksum")
-            .into());
-    }
-    let checksum = !options.is_empty();
+fn compare(session: &mut Session, file: &str, checksum: bool, nodes: &[&str]) -> Outcome {
     let own = session.access.state(None)?.local_node;
     let mut wanted: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     if (wanted.len() == 1 || checksum) && !wanted.is_empty() && !wanted.contains(&own) {

@@ -11,6 +11,7 @@ use crm_language::message::Message;
 use crate::command::Call;
 use crate::progress::Progress;
 use crate::session::Session;
+use crate::usage::Given;
 
 /// How long a node may take to come back.
 const BACK: Duration = Duration::from_secs(600);
@@ -20,19 +21,16 @@ const LOOK: Duration = Duration::from_secs(1);
 
 /// `cluster fence-test [--for-real] [<node>]`.
 pub fn fence_test(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let words = call.texts();
-    let (options, names): (Vec<&String>, Vec<&String>) =
-        words.iter().partition(|word| word.starts_with("--"));
-    if options.iter().any(|option| *option != "--for-real") || names.len() > 1 {
-        return Err(call.usage());
-    }
+    let given = Given::read(call)?;
+    let named = given.operand()?.map(|node| node.text.to_string());
+
     let state = session.access.state(None)?;
     let all: Vec<String> = state.members.iter().map(|member| member.name.clone()).collect();
-    if let Some(unknown) = names.iter().find(|name| !all.contains(name)) {
+    if let Some(unknown) = named.as_ref().filter(|name| !all.contains(name)) {
         return Err(format!("there is no node '{unknown}'").into());
     }
-    let nodes = if names.is_empty() { all } else { names.into_iter().cloned().collect() };
-    let purpose = if options.is_empty() { Purpose::Report } else { Purpose::Drill };
+    let nodes = named.map_or(all, |node| vec![node]);
+    let purpose = if given.has("--for-real") { Purpose::Drill } else { Purpose::Report };
     let line = Progress::begin(&session.printer, "every node asks its fencing devices");
     let test = FenceTest::run(session.access.as_mut(), &nodes, purpose);
     drop(line);

@@ -16,6 +16,7 @@ use crate::change::change;
 use crate::levels::configure::load;
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::setup::init;
+use crate::usage::{self, Given};
 
 const CONF: &str = "/etc/booth/booth.conf";
 const KEY: &str = "/etc/booth/authkey";
@@ -53,52 +54,48 @@ fn is_ticket_name(name: &str) -> bool {
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "-/".contains(c))
 }
 
+/// As in crmsh, each of these commands accepts the options of all.
+pub const OPTIONS: &str = "[-s|--clusters <sites>] [-t|--tickets <names>] [-a|--arbitrator <ip>] \
+    [-c|--cluster-node <host>] [--acquire-after <seconds>]";
+
+fn address(text: &str) -> Result<IpAddr, String> {
+    text.parse().map_err(|_| format!("'{text}' is not an IP address"))
+}
+
+fn ticket(name: &str) -> Result<String, String> {
+    if is_ticket_name(name) {
+        return Ok(name.to_string());
+    }
+    Err(format!(
+        "booth does not accept the ticket name '{name}': use at most {MAX_TICKET_NAME} letters, digits, '-' and '/'"
+    ))
+}
+
 fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
-    let mut out = Wanted::default();
-    let address = |text: &str, at: usize| {
-        text.parse::<IpAddr>().map_err(|_| {
-            Failure::from(
-                Message::error(format!("'{text}' is not an IP address")).at(call.place(at)),
-            )
-        })
+    let given = Given::read(call)?;
+    if !given.operands.is_empty() {
+        return Err(call.usage());
+    }
+
+    let mut wanted = Wanted {
+        arbitrator: given.last("--arbitrator", address)?,
+        acquire_after: given.last("--acquire-after", usage::seconds)?,
+        from: given.value("--cluster-node").map(String::from),
+        ..Wanted::default()
     };
-    let mut words = call.arguments.iter().enumerate();
-    while let Some((at, word)) = words.next() {
-        let (option, value) = match word.text.split_once('=').filter(|(o, _)| o.starts_with("--")) {
-            Some((option, value)) => (option, value.to_string()),
-            None => {
-                let (_, next) = words.next().ok_or_else(|| call.usage())?;
-                (word.text.as_str(), next.text.clone())
-            }
-        };
-        match option {
-            "-s" | "--clusters" => {
-                for pair in several(&value) {
-                    let (name, ip) = pair.split_once('=').ok_or_else(|| call.usage())?;
-                    out.clusters.insert(name.to_string(), address(ip, at)?);
-                }
-            }
-            "-t" | "--tickets" => {
-                if let Some(name) = several(&value).find(|name| !is_ticket_name(name)) {
-                    let text = format!(
-                        "booth does not accept the ticket name '{name}': use at most {MAX_TICKET_NAME} letters, digits, \
-                         '-' and '/'"
-                    );
-                    return Err(Message::error(text).at(call.place(at)).into());
-                }
-                out.tickets.extend(several(&value).map(str::to_string));
-            }
-            "--acquire-after" => {
-                let wrong =
-                    Message::error(format!("expected a number of seconds, found '{value}'"));
-                out.acquire_after = Some(value.parse().map_err(|_| wrong.at(call.place(at)))?);
-            }
-            "-a" | "--arbitrator" => out.arbitrator = Some(address(&value, at)?),
-            "-c" | "--cluster-node" => out.from = Some(value),
-            _ => return Err(call.usage()),
+    for sites in given.values("--clusters") {
+        for site in several(sites.text) {
+            let (name, ip) = site.split_once('=').ok_or_else(|| call.usage())?;
+            let ip = address(ip).map_err(|text| given.error_at(sites, text))?;
+            wanted.clusters.insert(name.to_string(), ip);
         }
     }
-    Ok(out)
+    for names in given.values("--tickets") {
+        for name in several(names.text) {
+            wanted.tickets.push(ticket(name).map_err(|text| given.error_at(names, text))?);
+        }
+    }
+    Ok(wanted)
 }
 
 /// booth's configuration for these sites.

@@ -35,26 +35,21 @@ use crate::daemon;
 use crate::levels::cluster::adopted_dlm;
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::setup::init;
+use crate::usage::Given;
 
 /// `cluster import [--check] [--keep-corosync] [--replace] [--partition serve|wait] [<directory>]`
 pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (mut only_checks, mut keeps_corosync, mut replaces) = (false, false, false);
-    let (mut directory, mut partition) = (None, None);
-    let mut words = call.arguments.iter().map(|word| word.text.as_str());
-    while let Some(word) = words.next() {
-        match word {
-            "--partition" => match words.next() {
-                Some("serve") => partition = Some(Partition::Serve),
-                Some("wait") => partition = Some(Partition::Wait),
-                _ => return Err("--partition is serve or wait".into()),
-            },
-            "--check" => only_checks = true,
-            "--keep-corosync" => keeps_corosync = true,
-            "--replace" => replaces = true,
-            other if directory.is_none() && !other.starts_with("--") => directory = Some(other),
-            _ => return Err(call.usage()),
-        }
-    }
+    let given = Given::read(call)?;
+    let only_checks = given.has("--check");
+    let keeps_corosync = given.has("--keep-corosync");
+    let replaces = given.has("--replace");
+    let directory = given.operand()?.map(|directory| directory.text);
+    let partition = given.last("--partition", |choice| match choice {
+        "serve" => Ok(Partition::Serve),
+        "wait" => Ok(Partition::Wait),
+        _ => Err("--partition is serve or wait".into()),
+    })?;
+
     let mut theirs = Files::of(directory);
     theirs.conf = saved_by_rpm(&theirs.conf).unwrap_or(theirs.conf);
     let facts = Facts::gather(session, &theirs, keeps_corosync, partition)?;

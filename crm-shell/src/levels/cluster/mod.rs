@@ -125,7 +125,7 @@ pub const COMMANDS: &[Command] = &[
         (0, None),
         &[],
         Action::Run(crate::setup::init::init),
-    )
+    ).unlisted(crate::setup::init::OPTIONS_OF_CRMSH)
     .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -q, -u, -i <interface>, -n <cluster> and -t <transport> of crmsh are understood.\n-A <ip> adds the floating address admin-ip, which starts once fencing is configured or disabled.\n-g (GFS2) and -o (OCFS2) prepare a cluster file system on a shared disk, to be mounted at /srv/clusterfs or -m <directory>.\nThe device is not formatted; init prints the remaining steps.\nOn a node of a cluster with this name and the given settings, init succeeds and changes nothing."),
     Command::new(
         "token",
@@ -143,7 +143,7 @@ pub const COMMANDS: &[Command] = &[
         (1, None),
         &[],
         Action::Run(crate::setup::join::join),
-    )
+    ).unlisted("[-c|--cluster-node <host>] [-i|--interface <name>] [-q|--quiet] [--use-ssh-agent]")
     .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh.\nThe options -y, -q, -c <member> and -i <interface> of crmsh are understood.\nWith --remote this machine becomes a remote node: it runs resources, but has no vote and never gets the cluster key.\nMembers connect to its TCP port 3121, or to port=. 'cluster remove' revokes its certificate.\nOn a node of the member's cluster, join succeeds and changes nothing; it needs no token then."),
     Command::new(
         "delete",
@@ -152,7 +152,7 @@ pub const COMMANDS: &[Command] = &[
         (1, None),
         &[Argument::Node],
         Action::Run(crate::setup::join::remove),
-    )
+    ).unlisted("[-c|--cluster-node] [-q|--quiet]")
     .aliases(&["remove"])
     .help("The options -y, -q and -c <node> of crmsh are understood."),
     Command::new(
@@ -279,7 +279,7 @@ pub const COMMANDS: &[Command] = &[
         (0, None),
         &[Argument::Any],
         Action::Run(geo::init),
-    )
+    ).unlisted(geo::OPTIONS)
     .aliases(&["geo_init"])
     .help("Names are those of the clusters ('totem.cluster_name'); at its address each runs booth, which must be\ninstalled. It writes booth's files on all nodes of this cluster and makes the group g-booth."),
     Command::new(
@@ -289,7 +289,7 @@ pub const COMMANDS: &[Command] = &[
         (0, None),
         &[Argument::Any],
         Action::Run(geo::join),
-    )
+    ).unlisted(geo::OPTIONS)
     .aliases(&["geo_join"])
     .help("With --cluster-node, ssh takes booth's files from a node of the first site. Without it, /etc/booth must have\nthem already."),
     Command::new(
@@ -299,7 +299,7 @@ pub const COMMANDS: &[Command] = &[
         (0, None),
         &[Argument::Any],
         Action::Run(geo::arbitrator),
-    )
+    ).unlisted(geo::OPTIONS)
     .aliases(&["geo_init_arbitrator"]),
     Command::new(
         "fence-test",

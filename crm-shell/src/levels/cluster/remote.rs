@@ -15,6 +15,7 @@ use crate::command::Call;
 use crate::conf_file::on_corosync::{self, RingOnly};
 use crate::progress::Progress;
 use crate::session::Session;
+use crate::usage::{self, Given};
 use crate::{conf_file, daemon};
 
 /// How long a command may take where nothing else is said.
@@ -22,20 +23,13 @@ const COMMAND_WITHIN: Duration = Duration::from_secs(60);
 
 /// `cluster run <command> [--timeout=<seconds>] [<node> ...]`
 pub fn run(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (mut limit, mut nodes) = (COMMAND_WITHIN, Vec::new());
-    for (at, word) in call.arguments.iter().enumerate().skip(1) {
-        match word.text.strip_prefix("--timeout=") {
-            Some(seconds) => {
-                let seconds = seconds.parse().map_err(|_| {
-                    let text = format!("expected a number of seconds, found '{seconds}'");
-                    Failure::from(Message::error(text).at(call.place(at)))
-                })?;
-                limit = Duration::from_secs(seconds);
-            }
-            None => nodes.push(word.text.clone()),
-        }
-    }
-    let command = call.arguments[0].text.clone();
+    let given = Given::read(call)?;
+    let seconds = given.last("--timeout", usage::seconds)?;
+    let limit = seconds.map_or(COMMAND_WITHIN, |seconds| Duration::from_secs(seconds.into()));
+
+    let mut words = given.words().into_iter().map(String::from);
+    let command = words.next().ok_or_else(|| call.usage())?;
+    let nodes = words.collect();
     let timeout_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
     let shown = crm_core::redact::shell_command(&command);
     let line = Progress::begin(&session.printer, format!("running {shown}"));

@@ -11,6 +11,7 @@ use crate::command::Call;
 use crate::editor::{open, say_consequences};
 use crate::request::with_client;
 use crate::session::Session;
+use crate::usage::{Given, Operand};
 
 /// The running resource that prevents the deletion of `ids` from the open configuration, which would leave `result`.
 fn obstacle(
@@ -35,16 +36,15 @@ fn obstacle(
 }
 
 pub(super) fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let words = call.texts();
-    let is_option = |word: &String| word == "-f" || word == "--force";
-    let force = session.options.force || words.iter().any(is_option);
+    let given = Given::read(call)?;
+    let force = session.options.force || given.has("--force");
 
     let mut result = open(session)?.now.clone();
     let mut ids = Vec::new();
     let mut missing = None;
-    for (at, id) in words.iter().enumerate().filter(|(_, word)| !is_option(word)) {
+    for Operand { at, text: id } in given.operands {
         match result.require(id).map(drop) {
-            Ok(()) => ids.push(id.clone()),
+            Ok(()) => ids.push(id.to_string()),
             Err(_) if result.has_setting(id) => result.delete_setting(id),
             Err(_) if force => {}
             Err(error) => missing = Some(Message::error(error.to_string()).at(call.place(at))),
@@ -64,7 +64,7 @@ pub(super) fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
     ids.extend(further);
 
     if let Some(InUse { id, if_forced, is_blocked }) = obstacle(session, &ids, &result, force)? {
-        let at = words.iter().position(|word| *word == id).unwrap_or(0);
+        let at = call.arguments.iter().position(|word| word.text == id).unwrap_or(0);
         let message = Message::error(format!("resource {id} is running, it cannot be deleted"));
         let help = if is_blocked {
             format!(

@@ -17,21 +17,22 @@ use crm_language::{Kind, Reference, Statement, Style, is_reference, written, xml
 use crate::command::Call;
 use crate::editor::{self, open};
 use crate::session::Session;
+use crate::usage::Given;
 
 /// `load [xml] {replace|update|push} <file>`
 pub fn load(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let mut words = call.texts();
-    let xml = words.first().is_some_and(|w| w == "xml");
+    let given = Given::read(call)?;
+    let mut words = given.words();
+    let xml = words.first() == Some(&"xml");
     if xml {
         words.remove(0);
     }
-    let compat = words.iter().any(|w| w == "--compat");
-    words.retain(|w| w != "--compat");
-    let [method, file] = words.as_slice() else {
+    let compat = given.has("--compat");
+    let [method, file] = words[..] else {
         let text = format!("load takes a method and a file: {}", call.command.usage);
         return Err(Message::error(text).at(call.place(0)).into());
     };
-    let method = match method.as_str() {
+    let method = match method {
         "update" => Method::Update,
         "replace" => Method::Replace,
         "push" => Method::Push,

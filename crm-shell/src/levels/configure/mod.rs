@@ -19,6 +19,7 @@ use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, commit, define, open, say_consequences};
 use crate::level::Level;
 use crate::session::Session;
+use crate::usage::Given;
 
 const fn statement(
     kind: Kind,
@@ -64,7 +65,7 @@ pub const COMMANDS: &[Command] = &[
         .help("'ids' keeps every id that is not automatic, so that nothing is lost; 'save' and 'edit' always do."),
     Command::new("edit", "edit [xml] [<id> ...]", "edit objects in $EDITOR", (0, None), &[Argument::Object], Action::Run(load::edit)),
     Command::new("filter", "filter <program> [xml] [<id> ...]", "pass objects as text through a program", (1, None), &[Argument::Any, Argument::Object], Action::Run(load::filter)),
-    Command::new("delete", "delete [--force] <id> [<id> ...]", "delete objects, properties or defaults", (1, None), &[Argument::Object], Action::Run(delete::delete)).old(&["rm"]),
+    Command::new("delete", "delete [--force] <id> [<id> ...]", "delete objects, properties or defaults", (1, None), &[Argument::Object], Action::Run(delete::delete)).unlisted("[-f|--force]").old(&["rm"]),
     Command::new("default-timeouts", "default-timeouts <id> [<id> ...]", "set the timeouts that the agents \
                         recommend", (1, None), &[Argument::Resource], Action::Run(default_timeouts)).aliases(&["default_timeouts"]),
     Command::new("rename", "rename <old> <new>", "rename an object", (2, Some(2)), &[Argument::Object], Action::Run(rename))
@@ -72,7 +73,7 @@ pub const COMMANDS: &[Command] = &[
                as those for addresses, file systems, units and DRBD do. Otherwise it restarts, with what depends on it."),
     Command::new("modgroup", "modgroup <group> {add <rsc> [after|before <rsc>] | remove <rsc>}", "add or remove members of a group", (3, Some(5)), &[Argument::Resource, Argument::OneOf(&["add", "remove"]), Argument::Resource, Argument::OneOf(&["after", "before"]), Argument::Resource], Action::Run(modgroup)),
     Command::new("set", "set <id>.[<operation>.][<interval>.]<name> <value>", "change one value that exists", (2, Some(2)), &[Argument::Object], Action::Run(set)),
-    Command::new("get_property", "get_property [--true] [<name> ...]", "print cluster properties", (0, None), &[Argument::Property], Action::Run(get_property)).old(&["get-property"]),
+    Command::new("get_property", "get_property [--true] [<name> ...]", "print cluster properties", (0, None), &[Argument::Property], Action::Run(get_property)).unlisted("[-t|--true]").old(&["get-property"]),
     Command::new("refresh", "refresh", "discard uncommitted changes and reload the configuration", (0, Some(0)), &[], Action::Run(refresh)),
     Command::new("erase", "erase [nodes]", "delete everything, or the nodes", (0, Some(1)), &[Argument::OneOf(&["nodes"])], Action::Run(delete::erase)),
     Command::new("load", "load [xml] [--compat] {replace|update|push} <file>", "read objects from a file", (0, Some(4)), &[Argument::OneOf(&["replace", "update", "push", "xml", "--compat"]), Argument::File], Action::Run(load::load)),
@@ -80,17 +81,17 @@ pub const COMMANDS: &[Command] = &[
     Command::new("verify", "verify", "check everything", (0, Some(0)), &[], Action::Run(verify)),
     Command::new("validate-all", "validate-all <rsc>", "let the agent check the parameters of a resource", (1, Some(1)), &[Argument::Resource], Action::Run(validate_all)).aliases(&["validate_all"]),
     Command::new("diff", "diff", "show uncommitted changes", (0, Some(0)), &[], Action::Run(diff)),
-    Command::new("commit", "commit [force] [replace] [confirmed <time>] [--reason <text>] [--dry-run]", "apply the changes to the cluster", (0, Some(7)), &[Argument::OneOf(&["force", "replace", "confirmed", "--reason", "--dry-run"])], Action::Run(do_commit))
+    Command::new("commit", "commit [force] [replace] [confirmed <time>] [--reason <text>] [--dry-run]", "apply the changes to the cluster", (0, Some(7)), &[Argument::OneOf(&["force", "replace", "confirmed", "--reason", "--dry-run"])], Action::Run(do_commit)).unlisted("[-m|--reason <text>]")
         .help("force: commit even if the checks found errors. replace: overwrite concurrent commits instead of merging with them.\n\
                confirmed 5m: roll back after five minutes unless 'confirm' is run; use it for changes that may cut off your access.\n\
                --reason (or -m): record a reason in the history. --dry-run: show the effects without committing."),
-    Command::new("confirm", "confirm [--reason <text>]", "keep what was committed with 'commit confirmed'", (0, Some(2)), &[Argument::OneOf(&["--reason"])], Action::Run(revisions::confirm)),
+    Command::new("confirm", "confirm [--reason <text>]", "keep what was committed with 'commit confirmed'", (0, Some(2)), &[Argument::OneOf(&["--reason"])], Action::Run(revisions::confirm)).unlisted("[-m|--reason <text>]"),
     Command::new("undo", "undo [<revision>] [--reason <text>] [--dry-run]", "revert the last commit, or the given \
-                        revision", (0, Some(4)), &[Argument::OneOf(&["--reason", "--dry-run"])], Action::Run(revisions::undo))
+                        revision", (0, Some(4)), &[Argument::OneOf(&["--reason", "--dry-run"])], Action::Run(revisions::undo)).unlisted("[-m|--reason <text>]")
         .help("Later commits are kept. If they changed the same objects, the conflicts are listed and nothing is \
                reverted."),
     Command::new("rollback", "rollback <revision> [--reason <text>] [--dry-run]", "restore the configuration of a \
-                        revision", (1, Some(4)), &[Argument::Any, Argument::OneOf(&["--reason", "--dry-run"])], Action::Run(revisions::rollback))
+                        revision", (1, Some(4)), &[Argument::Any, Argument::OneOf(&["--reason", "--dry-run"])], Action::Run(revisions::rollback)).unlisted("[-m|--reason <text>]")
         .help("All later commits are reverted. 'configure history' lists the revisions."),
     Command::new("simulate", "simulate [nograph] [scores] [utilization] [actions]", "what the changes would cause, without committing them", (0, None), &[Argument::OneOf(&["scores", "utilization", "actions", "nograph"])], Action::Run(crate::what_if::uncommitted)).aliases(&["ptest"]),
     Command::new("lint", "lint", "look for common mistakes", (0, Some(0)), &[], Action::Run(crate::what_if::lint)),
@@ -368,14 +369,14 @@ fn explain_property(session: &mut Session, call: &Call<'_>) -> Outcome {
 }
 
 fn get_property(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let words = call.texts();
-    let truth = words.iter().any(|w| w == "-t" || w == "--true");
-    let names: Vec<&String> = words.iter().filter(|w| !w.starts_with('-')).collect();
+    let given = Given::read(call)?;
+    let truth = given.has("--true");
+    let names = given.words();
     let json = session.printer.json;
     let configuration = open(session)?.now.clone();
     let properties = configuration.properties();
     if json && !truth {
-        let wanted = |name: &str| names.is_empty() || names.iter().any(|n| *n == name);
+        let wanted = |name: &str| names.is_empty() || names.contains(&name);
         let unknown = names
             .iter()
             .find(|n| properties.text(n).is_none() && crm_language::properties::find(n).is_none());
@@ -483,28 +484,28 @@ pub fn print_changes(session: &mut Session, old: &Configuration, new: &Configura
 }
 
 fn do_commit(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (words, reason) = revisions::with_reason(call)?;
-    let (mut force, mut replaces, mut dry, mut trial) = (false, false, false, None);
-    let mut rest = words.iter();
-    while let Some(word) = rest.next() {
-        match word.as_str() {
+    let given = Given::read(call)?;
+    let reason = given.reason();
+
+    let (mut force, mut replaces, mut trial) = (false, false, None);
+    let mut words = given.operands.iter();
+    while let Some(word) = words.next() {
+        match word.text {
             "force" => force = true,
             "replace" => replaces = true,
-            "--dry-run" => dry = true,
             "confirmed" => {
-                trial =
-                    Some(crm_client::revisions::confirmation_time(rest.next().map(String::as_str))?)
+                let time = words.next().map(|time| time.text);
+                trial = Some(crm_client::revisions::confirmation_time(time)?);
             }
-            _ => {
+            other => {
                 let text = format!(
-                    "syntax in commit: unexpected '{word}'; expected force, replace or confirmed"
+                    "syntax in commit: unexpected '{other}'; expected force, replace or confirmed"
                 );
-                let at = call.texts().iter().position(|w| w == word).unwrap_or(0);
-                return Err(Message::error(text).at(call.place(at)).into());
+                return Err(given.error_at(*word, text));
             }
         }
     }
-    if dry {
+    if given.has("--dry-run") {
         return crate::what_if::preview(session);
     }
     let is_interactive = session.interactive;

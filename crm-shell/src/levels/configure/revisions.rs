@@ -13,30 +13,11 @@ use crate::command::Call;
 use crate::editor::{self, Editor, open};
 use crate::request::with_client;
 use crate::session::Session;
+use crate::usage::Given;
 use crate::what_if::preview;
 
 /// Revisions that are listed if nobody asks for all.
 const SHOWN: usize = 20;
-
-/// The words of a command without `--reason TEXT` (or `-m TEXT`), and the text.
-///
-/// # Errors
-/// There is none.
-pub fn with_reason(call: &Call<'_>) -> Result<(Vec<String>, String), Failure> {
-    let (mut words, mut reason) = (Vec::new(), String::new());
-    let mut all = call.texts().into_iter().enumerate();
-    while let Some((at, word)) = all.next() {
-        if let Some(text) = word.strip_prefix("--reason=") {
-            reason = text.to_string();
-        } else if matches!(word.as_str(), "--reason" | "-m") {
-            let missing = || Message::error(format!("{word} requires a text")).at(call.place(at));
-            reason = all.next().map(|(_, text)| text).ok_or_else(missing)?;
-        } else {
-            words.push(word);
-        }
-    }
-    Ok((words, reason))
-}
 
 fn named(call: &Call<'_>, word: &str) -> Result<Version, Failure> {
     version(word).ok_or_else(|| {
@@ -116,37 +97,23 @@ fn one(session: &mut Session, version: Version) -> Outcome {
 
 /// `configure undo`: takes one commit back and keeps what came since.
 pub fn undo(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (words, reason) = with_reason(call)?;
-    let (words, dry) = without_dry_run(words);
-    let version = match words.as_slice() {
-        [] => None,
-        [word] => Some(named(call, word)?),
-        _ => return Err(call.usage()),
-    };
-    revert(session, reason, dry, |client, cib| client.undo(cib, version))
+    let given = Given::read(call)?;
+    let version = given.operand()?.map(|word| named(call, word.text)).transpose()?;
+    revert(session, &given, |client, cib| client.undo(cib, version))
 }
 
 /// `configure rollback`: everything as it was at a revision.
 pub fn rollback(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (words, reason) = with_reason(call)?;
-    let (words, dry) = without_dry_run(words);
-    let [word] = words.as_slice() else { return Err(call.usage()) };
-    let version = named(call, word)?;
-    revert(session, reason, dry, |client, cib| client.rollback(cib, version))
-}
-
-fn without_dry_run(mut words: Vec<String>) -> (Vec<String>, bool) {
-    let before = words.len();
-    words.retain(|w| w != "--dry-run");
-    let dry = words.len() < before;
-    (words, dry)
+    let given = Given::read(call)?;
+    let word = given.operand()?.ok_or_else(|| call.usage())?;
+    let version = named(call, word.text)?;
+    revert(session, &given, |client, cib| client.rollback(cib, version))
 }
 
 /// Puts an undo or rollback into the editor, shows what it would cause, and commits it.
 fn revert(
     session: &mut Session,
-    reason: String,
-    dry: bool,
+    given: &Given<'_>,
     compute: impl FnOnce(&mut Client<'_>, &Element) -> crm_client::Result<Reversion>,
 ) -> Outcome {
     editor::settle(session)?;
@@ -167,8 +134,9 @@ fn revert(
         session.note(Reversion::UNCHANGED);
         return Ok(());
     }
-    editor.note = Note { reason, settles, reverts_since_ms: since_ms, ..Note::default() };
-    if dry {
+    editor.note =
+        Note { reason: given.reason(), settles, reverts_since_ms: since_ms, ..Note::default() };
+    if given.has("--dry-run") {
         let outcome = preview(session);
         session.editor = None;
         return outcome;
@@ -195,8 +163,9 @@ fn revert(
 
 /// `configure confirm`: what is on trial stays.
 pub fn confirm(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let (words, reason) = with_reason(call)?;
-    if !words.is_empty() {
+    let given = Given::read(call)?;
+    let reason = given.reason();
+    if !given.operands.is_empty() {
         return Err(call.usage());
     }
     editor::settle(session)?;

@@ -52,7 +52,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new("detail", "detail <level>", "0: one line per event; 1: also the actions of transitions", (1, Some(1)), &[Argument::OneOf(&["0", "1"])], Action::Run(detail)),
     Command::new("exclude", "exclude [<regex>|clear]", "leave out events that match; without arguments, show what is left out", (0, Some(1)), &[Argument::OneOf(&["clear"])], Action::Run(exclude)),
     Command::new("setnodes", "setnodes [<node> ...]", "show events of some nodes only; without arguments, of all", (0, None), &[Argument::Node], Action::Run(setnodes)),
-    Command::new("refresh", "refresh [force]", "read again", (0, Some(1)), &[], Action::Run(refresh)),
+    Command::new("refresh", "refresh [force]", "read again", (0, Some(1)), &[], Action::Run(refresh)).unlisted("[--force]"),
     Command::new("session", "session [save <name>|load <name>|delete <name>|list|update|pack [<name>]]", "keep source, period and filters under a name", (0, Some(2)), &[Argument::OneOf(&["save", "load", "delete", "list", "update", "pack"])], Action::Run(session_command)),
 ];
 

@@ -20,6 +20,7 @@ use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, open};
 use crate::request;
 use crate::session::Session;
+use crate::usage::Given;
 
 const NODE: &[Argument] = &[Argument::Node];
 const VALUE: &[Argument] =
@@ -67,7 +68,7 @@ pub const COMMANDS: &[Command] = &[
         (0, Some(1)),
         NODE,
         Action::Run(maintenance),
-    ),
+    ).unlisted("[--all]"),
     Command::new(
         "ready",
         "ready [<node>]",
@@ -75,7 +76,7 @@ pub const COMMANDS: &[Command] = &[
         (0, Some(1)),
         NODE,
         Action::Run(ready),
-    ),
+    ).unlisted("[--all]"),
     Command::new(
         "rename",
         "rename <node> <name>",
@@ -278,12 +279,16 @@ fn status(session: &mut Session, _call: &Call<'_>) -> Outcome {
 }
 
 fn targets(session: &mut Session, call: &Call<'_>) -> Result<Vec<String>, Failure> {
-    let words = call.texts();
-    if words.iter().any(|w| w == "--all") {
+    let given = Given::read(call)?;
+    if given.has("--all") {
         return Ok(open(session)?.now.all_node_names());
     }
-    let names: Vec<String> =
-        words.into_iter().filter(|w| !matches!(w.as_str(), "reboot" | "forever")).collect();
+    let names: Vec<String> = given
+        .words()
+        .into_iter()
+        .filter(|word| !matches!(*word, "reboot" | "forever"))
+        .map(String::from)
+        .collect();
     if names.is_empty() {
         return Ok(vec![this_node(session)?]);
     }

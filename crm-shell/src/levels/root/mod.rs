@@ -208,7 +208,7 @@ pub const COMMANDS: &[Command] = &[
         (1, None),
         &[Argument::File],
         Action::Run(crate::apply::apply),
-    )
+    ).unlisted("[-m|--reason <text>]")
     .help(crate::apply::HELP),
     Command::new(
         "lint",
@@ -233,7 +233,7 @@ pub const COMMANDS: &[Command] = &[
         (1, None),
         &[Argument::File],
         Action::Run(crate::import::import),
-    )
+    ).unlisted(crate::import::OPTIONS)
     .help(crate::import::HELP),
     Command::new(
         "lvs",
@@ -264,7 +264,7 @@ pub const COMMANDS: &[Command] = &[
         (0, None),
         &[Argument::File],
         Action::Run(report::report),
-    )
+    ).unlisted("[-Q] [-v] [-u <user>] [-X <options>]")
     .help(
         "Makes NAME.tar.gz (another ending, such as .tar.xz, packs otherwise; -d makes a directory): configuration\n\
          and status, events, transition inputs, cluster.conf, the log, versions and agents. Passwords are masked, the\n\

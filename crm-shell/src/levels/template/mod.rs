@@ -19,7 +19,7 @@ pub const COMMANDS: &[Command] = &[
                'apply' adds that to the configuration that is edited. 'script run' does it in one go."),
     Command::new("load", "load [<config>]", "continue with a saved configuration", (0, Some(1)), &[Argument::Any], Action::Run(choose)),
     Command::new("edit", "edit [<config>]", "fill the values in, in $EDITOR", (0, Some(1)), &[Argument::Any], Action::Run(edit)),
-    Command::new("delete", "delete <config> [force]", "delete a configuration", (1, Some(2)), &[Argument::Any], Action::Run(delete)),
+    Command::new("delete", "delete <config> [force]", "delete a configuration", (1, Some(2)), &[Argument::Any], Action::Run(delete)).unlisted("[--force]"),
     Command::new("list", "list [configs|templates]", "the configurations that you have begun, or the wizards", (0, Some(1)), &[Argument::OneOf(&["configs", "templates"])], Action::Run(list)),
     Command::new("apply", "apply [replace|update] [<config>]", "add the result to the configuration that is edited", (0, Some(2)), &[Argument::OneOf(&["replace", "update"])], Action::Run(apply)),
     Command::new("show", "show [<config>]", "print the resulting configuration", (0, Some(1)), &[Argument::Any], Action::Run(show)),

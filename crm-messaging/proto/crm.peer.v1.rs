@@ -1060,6 +1060,9 @@ pub struct Answer {
     /// The offset with which the coordinator evaluates date rules, in seconds east of UTC.
     #[prost(int32, optional, tag = "81")]
     pub utc_offset_s: ::core::option::Option<i32>,
+    /// A crm.v1.FenceRefusal.
+    #[prost(int32, tag = "82")]
+    pub fence_refusal: i32,
 }
 /// A fencing that has begun and not ended.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

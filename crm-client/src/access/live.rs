@@ -497,7 +497,10 @@ impl Access for LiveAccess {
         let request = request.clone();
         let limit = Duration::from_millis(request.timeout_ms) + REQUEST_TIMEOUT;
         let reply = self.call(limit, async |c| Ok(c.fence(request).await?.into_inner()))?;
-        if reply.success { Ok(reply.message) } else { Err(AccessError::Refused(reply.message)) }
+        if reply.success {
+            return Ok(reply.message);
+        }
+        Err(AccessError::NotFenced { cause: reply.refusal(), reason: reply.message })
     }
 
     fn state(&mut self, wait: Option<Duration>) -> Result<proto::StateReply> {

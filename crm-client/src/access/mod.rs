@@ -86,6 +86,14 @@ pub enum AccessError {
     /// The cluster may not or will not do it now (no quorum, no coordinator, ...).
     #[error("{0}")]
     Refused(String),
+    /// A node was not fenced, or its fencing was not confirmed.
+    #[error("{reason}")]
+    NotFenced {
+        /// Why, as far as programs tell that apart.
+        cause: proto::FenceRefusal,
+        /// Why, in words.
+        reason: String,
+    },
     /// The request makes no sense to the cluster.
     #[error("{0}")]
     Invalid(String),

@@ -100,7 +100,9 @@ impl Client<'_> {
         let request = fencing::request(node, Properties::in_force(&cib).fencing_action());
 
         self.access.fence(&request).map_err(|error| match error {
-            AccessError::Refused(reason) => Error::NotFenced { node: node.into(), reason },
+            AccessError::Refused(reason) | AccessError::NotFenced { reason, .. } => {
+                Error::NotFenced { node: node.into(), reason }
+            }
             other => other.into(),
         })
     }

@@ -179,9 +179,10 @@ fn status_of(error: &AccessError) -> StatusCode {
         AccessError::Denied(_) => StatusCode::FORBIDDEN,
         AccessError::NotFound(_) => StatusCode::NOT_FOUND,
         AccessError::Stale(_) => StatusCode::CONFLICT,
-        AccessError::Refused(_) | AccessError::Invalid(_) | AccessError::NeedsCluster(_) => {
-            StatusCode::UNPROCESSABLE_ENTITY
-        }
+        AccessError::Refused(_)
+        | AccessError::NotFenced { .. }
+        | AccessError::Invalid(_)
+        | AccessError::NeedsCluster(_) => StatusCode::UNPROCESSABLE_ENTITY,
         AccessError::NoDaemon { .. }
         | AccessError::File { .. }
         | AccessError::Malformed { .. }

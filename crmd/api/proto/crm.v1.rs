@@ -332,6 +332,8 @@ pub struct FenceReply {
     pub success: bool,
     #[prost(string, tag = "2")]
     pub message: ::prost::alloc::string::String,
+    #[prost(enumeration = "FenceRefusal", tag = "3")]
+    pub refusal: i32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StateRequest {
@@ -944,6 +946,43 @@ pub struct ReloadReply {
     /// In the order of the node list.
     #[prost(message, repeated, tag = "1")]
     pub nodes: ::prost::alloc::vec::Vec<NodeReload>,
+}
+/// The causes of a failed fencing that clients tell apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum FenceRefusal {
+    /// Any other, or none.
+    Unspecified = 0,
+    /// There is no such node.
+    UnknownNode = 1,
+    /// No device can fence it.
+    NoDevice = 2,
+    /// The partition has no quorum.
+    NoQuorum = 3,
+}
+impl FenceRefusal {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "FENCE_REFUSAL_UNSPECIFIED",
+            Self::UnknownNode => "FENCE_REFUSAL_UNKNOWN_NODE",
+            Self::NoDevice => "FENCE_REFUSAL_NO_DEVICE",
+            Self::NoQuorum => "FENCE_REFUSAL_NO_QUORUM",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "FENCE_REFUSAL_UNSPECIFIED" => Some(Self::Unspecified),
+            "FENCE_REFUSAL_UNKNOWN_NODE" => Some(Self::UnknownNode),
+            "FENCE_REFUSAL_NO_DEVICE" => Some(Self::NoDevice),
+            "FENCE_REFUSAL_NO_QUORUM" => Some(Self::NoQuorum),
+            _ => None,
+        }
+    }
 }
 /// Generated client implementations.
 pub mod cluster_client {

@@ -4,7 +4,7 @@ pub mod agent_query;
 mod attribute;
 pub mod client;
 pub mod event;
-pub mod fence;
+mod fence;
 pub mod history_query;
 pub mod observation;
 mod state;

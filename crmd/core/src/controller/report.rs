@@ -82,13 +82,13 @@ impl Controller {
             to: to.0,
             request,
             success: true,
-            message: String::new(),
             controller: self.state_name().to_string(),
             idle: self.is_idle(),
             problems: reports.iter().map(|report| report.encode_to_vec().into()).collect(),
             troubles: reports.into_iter().map(|report| report.text).collect(),
             fencing: self.fencing.in_progress(),
             utc_offset_s: Some(self.context.utc_offset_s),
+            ..Answer::default()
         }
     }
 

@@ -187,7 +187,7 @@ impl From<AccessError> for Failure {
             AccessError::Denied(_) => Exit(4),
             AccessError::File { .. } | AccessError::Malformed { .. } => Exit::NO_INPUT,
             AccessError::Stale(_) => STALE,
-            AccessError::Refused(_) => REFUSED,
+            AccessError::Refused(_) | AccessError::NotFenced { .. } => REFUSED,
             AccessError::Invalid(_) => Exit::CONFIG,
             AccessError::NotFound(_) => Exit::NO_SUCH,
             AccessError::TimedOut(_) | AccessError::Undecided(_) => Exit(124),

@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use crm_api::proto::FenceRefusal;
 use crm_core::model::status::{self, NodeState, Standing, remote_state};
 use crm_messaging::invariant;
 use crm_messaging::proto::peer::AskFence;
@@ -18,7 +19,7 @@ use super::records::{OPERATOR, new_record};
 use super::{Fencing, log};
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
-use crate::controller::requests::{Asker, answer};
+use crate::controller::requests::{Asker, answer, refuse_fencing};
 use crate::controller::roster::removed::find_node;
 use crate::controller::watchdogs::Watchdogs;
 
@@ -56,7 +57,7 @@ impl Fencing {
         }
 
         match find_target(cx, ask) {
-            Err(reason) => refuse(asker, reason, out),
+            Err((cause, reason)) => refuse_fencing(asker, cause, reason, out),
             Ok(target) if ask.confirm => self.confirm_off(cx, asker, ask, &target, out),
             Ok(target) => self.start_for_client(cx, watchdogs, asker, ask, &target, out),
         }
@@ -99,7 +100,8 @@ impl Fencing {
     ) {
         let name = &target.name;
         if !cx.has_quorum() {
-            return refuse(asker, "this partition has no quorum and may not fence".into(), out);
+            let reason = "this partition has no quorum and may not fence".into();
+            return refuse_fencing(asker, FenceRefusal::NoQuorum, reason, out);
         }
         // This partition has quorum but must not use it, typically as one node of a pair that has started alone: the
         // absent node has quorum too, may have a newer configuration, and may be serving.
@@ -184,7 +186,7 @@ fn refuse(asker: Asker, reason: String, out: &mut Outbox) {
 }
 
 /// The host that a client means, or the reason why the request is refused.
-fn find_target(cx: &Context, ask: &AskFence) -> Result<Target, String> {
+fn find_target(cx: &Context, ask: &AskFence) -> Result<Target, (FenceRefusal, String)> {
     let name = &ask.node;
     if let Some((node, name)) = find_node(cx, name) {
         return Ok(Target { name, is_present: cx.is_member(node), is_other_host: false });
@@ -196,9 +198,10 @@ fn find_target(cx: &Context, ask: &AskFence) -> Result<Target, String> {
         if let Some(container) = container
             && !ask.confirm
         {
-            return Err(format!(
+            let reason = format!(
                 "{name} is a guest node, which no device fences: run 'crm resource restart {container}'"
-            ));
+            );
+            return Err((FenceRefusal::Unspecified, reason));
         }
         // The holder of a remote node is the member that is connected to it.
         let is_present = cx.holder_of_node(name).is_some();
@@ -209,7 +212,7 @@ fn find_target(cx: &Context, ask: &AskFence) -> Result<Target, String> {
     if !ask.confirm && may_fence_as_other_host(cx, name) {
         return Ok(Target { name: name.clone(), is_present: false, is_other_host: true });
     }
-    Err(format!("there is no node '{name}'"))
+    Err((FenceRefusal::UnknownNode, format!("there is no node '{name}'")))
 }
 
 /// Whether a name that matches no node exactly can only mean a host outside the cluster. Devices ignore case, so a

@@ -288,11 +288,13 @@ impl Fencing {
         }
 
         let mut askers = Vec::new();
+        let mut lacks_device = false;
         let mut plan_keeps_waiting = false;
         self.jobs.retain_mut(|job| {
             let fate = JobFate::of(job, fenced, &with_open_order);
             if fate.answers_clients() {
                 askers.append(&mut job.askers);
+                lacks_device |= job.lacks_device && !success;
             }
 
             match fate {
@@ -308,7 +310,11 @@ impl Fencing {
             fate != JobFate::Finished
         });
 
-        self.answered.answer(askers, *success, &fenced.message, out);
+        if lacks_device {
+            self.answered.lack_device(askers, &fenced.message, out);
+        } else {
+            self.answered.answer(askers, *success, &fenced.message, out);
+        }
         if !plan_keeps_waiting {
             out.changed(Change::FencingRecorded {
                 target: target.clone(),

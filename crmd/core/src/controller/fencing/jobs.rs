@@ -124,6 +124,8 @@ pub(super) struct Job {
     /// Some round has failed, so `Waiting` is a backoff, which a repair may shorten. Before that, `Waiting` gives the
     /// target time to return. Unlike `failures`, this is never reset.
     has_failed: bool,
+    /// The last round has failed because no device could be used.
+    pub(super) lacks_device: bool,
 }
 
 impl Job {
@@ -154,6 +156,7 @@ impl Job {
             state: State::Due,
             failures: 0,
             has_failed: false,
+            lacks_device: false,
         }
     }
 
@@ -443,6 +446,7 @@ impl Job {
             BACKOFF.saturating_mul(1 << self.failures.min(MAX_DOUBLINGS)).min(MAX_BACKOFF);
         self.failures += 1;
         self.has_failed = true;
+        self.lacks_device = !self.round.has_acted;
 
         let limit = cx.properties().max_fencing_attempts();
         if self.failures >= limit {
@@ -460,7 +464,7 @@ impl Job {
         message
     }
 
-    /// Why the round has failed. `fence_refusal` of the API derives the cause for clients from how these messages begin.
+    /// Why the round has failed.
     fn failure_message(&self) -> String {
         let target = &self.target;
         let errors = self.round.errors.join("; ");
@@ -469,8 +473,7 @@ impl Job {
             return errors;
         }
 
-        // No device could be used. The introductions below exist for clients, which recognize that case by them. A plan
-        // does not parse the message, so its job reports the bare errors, if there are any, even if a client shares it.
+        // No device could be used. The report of a planned fencing already says that, and only needs the errors.
         if self.is_planned && !errors.is_empty() {
             errors
         } else if self.is_other_host {

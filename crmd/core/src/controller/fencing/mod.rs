@@ -49,6 +49,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use crm_api::proto::FenceRefusal;
 use crm_api::trouble::Trouble;
 use crm_core::scalar::milliseconds;
 use crm_core::transition::Action;
@@ -61,7 +62,7 @@ use super::Effect;
 use super::cib::replica::Chain;
 use super::context::Context;
 use super::outbox::Outbox;
-use super::requests::{Asker, answer};
+use super::requests::{Asker, answer, refuse_fencing};
 use super::watchdogs::Watchdogs;
 pub use devices::{levels, local_devices, watchdog_wait};
 use jobs::{Job, State};
@@ -124,15 +125,26 @@ impl Answered {
 
     /// Answers these requests, and remembers them.
     fn answer(&mut self, askers: Vec<Asker>, success: bool, message: &str, out: &mut Outbox) {
+        self.remember(&askers);
+        for asker in askers {
+            answer(asker, success, message.into(), out);
+        }
+    }
+
+    /// The same for requests that have failed because no device could be used.
+    fn lack_device(&mut self, askers: Vec<Asker>, message: &str, out: &mut Outbox) {
+        self.remember(&askers);
+        for asker in askers {
+            refuse_fencing(asker, FenceRefusal::NoDevice, message.into(), out);
+        }
+    }
+
+    fn remember(&mut self, askers: &[Asker]) {
         // A request matters only while a repetition can be in flight, so the old ones are simply dropped together.
         if self.0.len() >= MAX_ANSWERED {
             self.0.clear();
         }
-        self.0.extend(&askers);
-
-        for asker in askers {
-            answer(asker, success, message.into(), out);
-        }
+        self.0.extend(askers);
     }
 }
 

@@ -9,7 +9,7 @@ mod node_queries;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crm_api::proto::{CleanupRequest, FailRequest, FenceReply, FenceRequest};
+use crm_api::proto::{CleanupRequest, FailRequest, FenceRefusal, FenceReply, FenceRequest};
 use crm_core::model::status;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
@@ -34,6 +34,23 @@ pub type Asker = (NodeId, u64);
 /// On the coordinator: answers a request.
 pub fn answer((to, request): Asker, success: bool, message: String, out: &mut Outbox) {
     out.send(Body::Answer(Answer { to: to.0, request, success, message, ..Answer::default() }));
+}
+
+/// On the coordinator: answers a request for fencing with a failure whose cause clients tell apart.
+pub fn refuse_fencing(
+    (to, request): Asker,
+    cause: FenceRefusal,
+    message: String,
+    out: &mut Outbox,
+) {
+    let fence_refusal = cause.into();
+    out.send(Body::Answer(Answer {
+        to: to.0,
+        request,
+        message,
+        fence_refusal,
+        ..Answer::default()
+    }));
 }
 
 /// A client whose request the coordinator has answered, and whose reply another component completes.
@@ -241,7 +258,7 @@ impl Requests {
             if is_answered {
                 out.reply(
                     *client,
-                    Reply::Fence(FenceReply { success: true, message: String::new() }),
+                    Reply::Fence(FenceReply { success: true, ..FenceReply::default() }),
                 );
             }
             !is_answered
@@ -267,7 +284,10 @@ impl Requests {
             ask::What::State(_) => return Some(Answered::State(client)),
             ask::What::Nodes(_) if success => return Some(Answered::NodeList(client)),
             ask::What::Nodes(_) => out.refuse(client, Refusal::NotNow, message),
-            ask::What::Fence(_) => out.reply(client, Reply::Fence(FenceReply { success, message })),
+            ask::What::Fence(_) => {
+                let refusal = answer.fence_refusal;
+                out.reply(client, Reply::Fence(FenceReply { success, message, refusal }));
+            }
         }
         None
     }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crm_api::fence::{FenceRefusal, fence_refusal};
 use crm_api::proto;
+use crm_api::proto::FenceRefusal;
 use crm_client::access::AccessError;
 use crm_core::devices::Devices;
 use crm_core::model::status::fencing::State;
@@ -102,7 +102,8 @@ pub(super) fn confirm(run: &mut Run<'_>, node: &str) -> Done {
         ..proto::FenceRequest::confirmation(node)
     };
     let message = run.access.fence(&request).map_err(|error| match error {
-        AccessError::Refused(text) => Failure::new(reason_code(&text), text),
+        AccessError::NotFenced { cause, reason } => Failure::new(exit_for(cause), reason),
+        AccessError::Refused(reason) => Failure::new(Exit::ERROR, reason),
         other => other.into(),
     })?;
     if !message.is_empty() && !run.quiet() {
@@ -129,11 +130,11 @@ fn was_just_done(run: &mut Run<'_>, node: &str, action: &str) -> Result<bool, Fa
 fn refused(node: &str, action: &str, error: &AccessError) -> Failure {
     let what = if action == "on" { "unfence" } else { "fence" };
     let mut text = format!("{NAME}: Couldn't {what} {node}: {error}");
-    if action != "on" && matches!(error, AccessError::Refused(_)) {
+    if action != "on" && matches!(error, AccessError::Refused(_) | AccessError::NotFenced { .. }) {
         text += &format!("\nWhen you have switched it off yourself: crm node clearstate {node}");
     }
     let exit = match error {
-        AccessError::Refused(reason) => reason_code(reason),
+        AccessError::NotFenced { cause, .. } => exit_for(*cause),
         AccessError::TimedOut(_) | AccessError::Undecided(_) => Exit(124),
         AccessError::NoDaemon { .. } | AccessError::Lost(_) => Exit::DISCONNECTED,
         AccessError::NeedsCluster(_) => Exit(113),
@@ -143,10 +144,10 @@ fn refused(node: &str, action: &str, error: &AccessError) -> Failure {
 }
 
 /// The code for what the cluster says: there is nobody to fence, nothing to fence with, or it may not.
-fn reason_code(reason: &str) -> Exit {
-    match fence_refusal(reason) {
-        Some(FenceRefusal::UnknownNode | FenceRefusal::NoDevice) => Exit::NO_SUCH,
-        Some(FenceRefusal::NoQuorum) => Exit(106),
-        None => Exit::ERROR,
+fn exit_for(cause: FenceRefusal) -> Exit {
+    match cause {
+        FenceRefusal::UnknownNode | FenceRefusal::NoDevice => Exit::NO_SUCH,
+        FenceRefusal::NoQuorum => Exit(106),
+        FenceRefusal::Unspecified => Exit::ERROR,
     }
 }

@@ -106,6 +106,12 @@ fn summary(chain: &[Reason]) -> String {
     }
 }
 
+/// Whether the [`summary`] of a chain names a constraint.
+fn is_in_summary(chain: &[Reason], constraint: &str) -> bool {
+    let mut shown = chain.first().into_iter().chain(chain.last());
+    shown.any(|reason| matches!(&reason.origin, Some(Origin::Cib { id }) if **id == *constraint))
+}
+
 fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
     let (report, name) = (explain::resource(plan, rsc), &plan[rsc].xml_id);
     if !plan[rsc].managed
@@ -159,8 +165,8 @@ fn stopped(plan: &Plan, rsc: RscIx) -> Cause {
                 continue;
             }
             let mut reason = summary(&obstacle.because);
-            let all = plan.bans(rsc, node).map(|id| format!("'{id}'"));
-            let others: Vec<String> = all.filter(|id| !reason.contains(id)).collect();
+            let unnamed = plan.bans(rsc, node).filter(|id| !is_in_summary(&obstacle.because, id));
+            let others: Vec<String> = unnamed.map(|id| format!("'{id}'")).collect();
             if !others.is_empty() {
                 reason += &format!("; also location {}", list(others));
             }

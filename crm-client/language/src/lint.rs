@@ -146,9 +146,8 @@ fn misspellings(object: &Object<'_>, out: &mut Vec<Finding>) {
         spelling::meta_attributes,
     ];
     for found in checks.iter().flat_map(|check| check(object)) {
-        let text = found.text.strip_prefix(&format!("{}: ", object.id)).unwrap_or(&found.text);
         let step = found.help.map_or_else(|| edit(object.id, "lets you correct it"), Step::remark);
-        out.push(finding(Rule::Misspelled, object.id, text, [step]));
+        out.push(finding(Rule::Misspelled, object.id, found.text, [step]));
     }
 }
 

@@ -164,7 +164,7 @@ pub fn read(
             }
             reader.account.record(
                 &at,
-                if note.text.contains("keepalived") { Fate::Ignored } else { Fate::Changed },
+                if note.is_as_in_keepalived { Fate::Ignored } else { Fate::Changed },
                 note.text,
             );
         }

@@ -52,9 +52,9 @@ pub fn check(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
         Kind::Fencing => fencing(context.configuration, object),
         _ => Vec::new(),
     };
-    out.extend(spelling::scores(object));
-    out.extend(spelling::date_ranges(object));
-    out.extend(spelling::options(object));
+    out.extend(spelling::with_id(object, spelling::scores(object)));
+    out.extend(spelling::with_id(object, spelling::date_ranges(object)));
+    out.extend(spelling::with_id(object, spelling::options(object)));
     out.extend(
         flaws(object.element).into_iter().map(|flaw| {
             Finding::warning(format!("{}: {}", object.id, flaw.text)).about(flaw.value)
@@ -118,7 +118,7 @@ fn primitive(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
         );
         return out;
     };
-    out.extend(spelling::operations(object));
+    out.extend(spelling::with_id(object, spelling::operations(object)));
     let class = resolved.attr("class").unwrap_or("ocf").to_string();
     let kind = resolved.attr("type").unwrap_or_default().to_string();
     let provider = resolved.attr("provider").map(str::to_string);

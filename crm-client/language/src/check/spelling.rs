@@ -7,6 +7,14 @@ use crate::configuration::Object;
 use crate::vocabulary::{nearest, nearest_op_attribute, stray_word};
 use crate::{Kind, is_member, meta};
 
+/// Puts the object's ID before the findings of this module, whose texts lack it.
+pub fn with_id(object: &Object<'_>, findings: Vec<Finding>) -> impl Iterator<Item = Finding> {
+    let id = object.id.to_string();
+    findings
+        .into_iter()
+        .map(move |found| Finding { text: format!("{id}: {}", found.text), ..found })
+}
+
 /// The scores of an object that were taken for the names of node attributes.
 pub fn scores(object: &Object<'_>) -> Vec<Finding> {
     let elements = std::iter::once(object.element).chain(object.element.descendants());
@@ -23,9 +31,7 @@ pub fn scores(object: &Object<'_>) -> Vec<Finding> {
             }
             false => return None,
         };
-        let id = object.id;
-        let text =
-            format!("{id}: '{word}' is not a score, and is read as the name of a node attribute");
+        let text = format!("'{word}' is not a score, and is read as the name of a node attribute");
         Some(Finding::warning(text).about(word).help(help))
     };
     elements.filter_map(|element| finding(element.attr("score-attribute")?)).collect()
@@ -39,8 +45,7 @@ pub fn date_ranges(object: &Object<'_>) -> Vec<Finding> {
         let (low, high) = range.split_once('-')?;
         (low.parse::<u32>().ok()? > high.parse().ok()?).then(|| {
             Finding::warning(format!(
-                "{}: {name}={range} never matches, because a range does not wrap around",
-                object.id
+                "{name}={range} never matches, because a range does not wrap around"
             ))
             .help(format!("write 'date spec {name}={low}- or date spec {name}=0-{high}'"))
         })
@@ -53,17 +58,16 @@ pub fn operations(object: &Object<'_>) -> Vec<Finding> {
     let ops = object.element.children_named("operations").flat_map(|all| all.children_named("op"));
     let mut out = Vec::new();
     for (at, op) in ops.enumerate() {
-        let (id, name) = (object.id, op.attr("name").unwrap_or_default());
+        let name = op.attr("name").unwrap_or_default();
         for pair in op.children_named("instance_attributes").flat_map(Element::children) {
             let Some(key) = pair.attr("name") else { continue };
             let finding = match (nearest_op_attribute(key), pair.attr("value")) {
                 (Some(near), _) => {
-                    let text =
-                        format!("{id}: {name} has no attribute '{key}'; did you mean '{near}'?");
+                    let text = format!("{name} has no attribute '{key}'; did you mean '{near}'?");
                     Finding { needs_op_params: true, ..Finding::warning(text) }
                 }
                 (None, None) => match stray_word(key) {
-                    Some(mistake) => Finding::warning(format!("{id}: {name}: {mistake}")),
+                    Some(mistake) => Finding::warning(format!("{name}: {mistake}")),
                     None => continue,
                 },
                 (None, Some(_)) => continue,
@@ -85,8 +89,7 @@ pub fn options(object: &Object<'_>) -> Vec<Finding> {
             "--disabled" => "write 'meta target-role=Stopped'",
             _ => "remove it; statements have no options",
         };
-        let text =
-            format!("{}: '{name}' looks like an option of pcs, and is not an attribute", object.id);
+        let text = format!("'{name}' looks like an option of pcs, and is not an attribute");
         Finding::error(text).about_attribute(name).help(help)
     };
     pairs
@@ -105,10 +108,7 @@ pub fn meta_attributes(object: &Object<'_>) -> Vec<Finding> {
         object.element.children_named("meta_attributes").filter(|_| object.kind.is_resource());
     let finding = |name: &str| {
         let near = nearest(name, known()).filter(|near| *near != name)?;
-        Some(Finding::warning(format!(
-            "{}: '{name}' has no effect; did you mean '{near}'?",
-            object.id
-        )))
+        Some(Finding::warning(format!("'{name}' has no effect; did you mean '{near}'?")))
     };
     sets.chain(defaults)
         .flat_map(Element::children)

@@ -169,6 +169,8 @@ pub struct Note {
     pub place: Place,
     /// What about it.
     pub text: String,
+    /// keepalived treats the statement in the same way, so a migration changes nothing here.
+    pub is_as_in_keepalived: bool,
 }
 
 impl fmt::Display for Note {
@@ -201,7 +203,7 @@ impl fmt::Display for Place {
 impl Place {
     /// Something about this place.
     pub fn note(self, text: impl Into<String>) -> Note {
-        Note { file: None, place: self, text: text.into() }
+        Note { file: None, place: self, text: text.into(), is_as_in_keepalived: false }
     }
 }
 

@@ -63,7 +63,7 @@ pub struct Origin {
 impl Origin {
     /// A warning or error about this place.
     pub fn note(&self, text: impl Into<String>) -> Note {
-        Note { file: self.file.clone(), place: Place::Line(self.line), text: text.into() }
+        Note { file: self.file.clone(), ..Place::Line(self.line).note(text) }
     }
 }
 

@@ -137,7 +137,7 @@ impl<'a> Reader<'a> {
         let ids = self.ids(node, &section, &listeners, &servers.collect::<Vec<_>>());
         let options = options(node, &section, &ids);
         if reals.is_empty() {
-            section.warn(node, "has no real_server and is ignored, as by keepalived");
+            section.warn_as_keepalived(node, "has no real_server and is ignored, as by keepalived");
             return Ok(Vec::new());
         }
         *room = room.checked_sub(ids.len() * reals.len()).ok_or_else(|| {
@@ -194,7 +194,7 @@ impl<'a> Reader<'a> {
             all.into_iter().find(|known| known.to_string().eq_ignore_ascii_case(text))
         });
         if protocol.is_none() && listeners.iter().any(|l| matches!(l, Listener::Address(_))) {
-            section.warn(
+            section.warn_as_keepalived(
                 node,
                 "has no protocol, so it is UDP, as in keepalived; add 'protocol TCP' for TCP",
             );

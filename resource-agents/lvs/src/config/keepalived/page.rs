@@ -49,7 +49,7 @@ pub fn pages(
     };
     let urls = section.all(&["url"]);
     if urls.is_empty() {
-        section.warn(node, "has no url and is ignored, as by keepalived");
+        section.warn_as_keepalived(node, "has no url and is ignored, as by keepalived");
     }
     urls.into_iter().map(|url| page(url, common.clone(), warnings).map(Probe::Http)).collect()
 }
@@ -115,7 +115,7 @@ fn pattern(line: &Node, url: &Section<'_>) -> Result<Pattern, Note> {
         .skip(1)
         .any(|rest| !rest.starts_with(['"', '\'', ' ', 'n', 'r', 't', 'x']))
     {
-        url.warn(
+        url.warn_as_keepalived(
             line,
             format!("is read as \"{source}\", as by keepalived; write \\\\ for a backslash"),
         );

@@ -49,7 +49,7 @@ impl Reader<'_> {
             None => self.names.account(DEFAULT_USER, None).ok(),
         };
         let Some(line) = section.last(&["misc_path"]) else {
-            section.warn(node, "has no misc_path and is ignored, as by keepalived");
+            section.warn_as_keepalived(node, "has no misc_path and is ignored, as by keepalived");
             return Ok(None);
         };
         let wrong = || line.origin.note("misc_path needs a command with balanced quotes");
@@ -81,7 +81,7 @@ impl Reader<'_> {
             Some(_) => {}
             None if self.scripts.security && privileged => {
                 let why = "enable_script_security cannot verify it; the check is skipped, as by keepalived";
-                section.warn(line, format!("names {program}, which is not found, so {why}"));
+                section.warn_as_keepalived(line, format!("names {program}, which is not found, so {why}"));
                 return Ok(None);
             }
             None => section.warn(

@@ -22,7 +22,6 @@ const IGNORED: &[(&str, &str)] = &[
     ("lvs_flush", "services that the director did not create are left alone"),
     ("lvs_sync_daemon", "set the parameter sync_interface of the resource"),
     ("lvs_timeouts", "set them with 'ipvsadm --set'"),
-    ("nat_mask", "keepalived ignores it, too"),
     ("net_namespace", "the director stays in the network namespace of the cluster"),
     ("net_namespace_ipvs", "the director stays in the network namespace of the cluster"),
     ("notification_email", NO_MAIL),
@@ -97,6 +96,12 @@ impl<'a> Section<'a> {
         self.warnings.add(node, format!("{} {text}", node.keyword()));
     }
 
+    /// The same for a statement that keepalived treats in the same way.
+    pub fn warn_as_keepalived(&self, node: &Node, text: impl std::fmt::Display) {
+        let note = node.origin.note(format!("{} {text}", node.keyword()));
+        self.warnings.0.borrow_mut().push(Note { is_as_in_keepalived: true, ..note });
+    }
+
     /// Reports the words of a statement after the first `count`.
     pub fn expect_words(&self, node: &Node, count: usize) {
         if let Some(extra) = node.words.get(count..).filter(|extra| !extra.is_empty()) {
@@ -157,6 +162,11 @@ impl Drop for Section<'_> {
     fn drop(&mut self) {
         for (node, _) in self.statements.iter().filter(|(_, read)| !read.get()) {
             let keyword = node.keyword();
+            if keyword == "nat_mask" {
+                self.warn_as_keepalived(node, "has no effect: keepalived ignores it, too");
+                continue;
+            }
+
             let why = match IGNORED.iter().find(|(known, _)| *known == keyword) {
                 Some((_, why)) => (*why).to_owned(),
                 None if keyword.starts_with("vrrp_") => "the cluster replaces VRRP".to_owned(),

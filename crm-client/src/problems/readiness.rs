@@ -37,7 +37,9 @@ pub(super) fn check(
     }
 
     let placement = Placement { assessment, primitives: primitives(&assessment.cluster) };
-    problems.extend(defects.iter().filter_map(|defect| defect_problem(&placement, defect, known)));
+    problems.extend(
+        defects.iter().filter_map(|defect| defect_problem(&placement, defect, &defects, known)),
+    );
     problems.extend(
         differences.iter().filter_map(|difference| difference_problem(&placement, difference)),
     );
@@ -174,6 +176,7 @@ fn check_renewals(observed: &Observed, defects: &[Defect<'_>]) -> Vec<Problem> {
 fn defect_problem(
     placement: &Placement<'_>,
     defect: &Defect<'_>,
+    all: &[Defect<'_>],
     known: &[Problem],
 ) -> Option<Problem> {
     let node = defect.node;
@@ -195,8 +198,17 @@ fn defect_problem(
 
     let statement = format!("not ready for {}: {}", node_list(resources, ", "), defect.reason);
     let text = format!("{node} is {statement}");
-    let problem =
+    let mut problem =
         Problem::new(Code::NodeNotReady, first, text, [defect.remedy(), steps::check_again()]);
+
+    if let Some((service, target)) = placement.way_out(first, node, all) {
+        let command = format!("crm resource move {service} {target} --wait");
+        problem
+            .steps
+            .push(Step::repair(command).provided(format!("the clients of {service} are affected")));
+        problem.related.extend([service.to_string(), target.to_string()]);
+    }
+
     let occurrence = Some(Occurrence { node: node.into(), statement });
     Some(Problem { occurrence, ..problem.with_nodes([node]) })
 }
@@ -254,6 +266,27 @@ impl Placement<'_> {
         }
 
         check.resources.iter().map(String::as_str).filter(|id| self.may_start(id, node)).collect()
+    }
+
+    /// If a primitive runs only on a node with a defect: its service, and a node that has no defect for that.
+    fn way_out(&self, id: &str, node: &str, defects: &[Defect<'_>]) -> Option<(&str, &str)> {
+        let cluster = &*self.assessment.cluster;
+        let &[leaf] = &self.primitives.get(id)?[..] else { return None };
+        if cluster[leaf].active_on != [cluster.node_named(node)?] {
+            return None;
+        }
+
+        let mut services = self.assessment.services.iter();
+        let service = services.find(|service| service.is_running() && service.has_part(id))?;
+        let is_ready = |name: &str| {
+            let own = defects.iter().filter(|defect| defect.node == name);
+            !own.flat_map(|defect| &defect.check.resources).any(|part| service.has_part(part))
+        };
+
+        let available = cluster.nodes.iter().filter(|other| other.available());
+        let mut names = available.map(|other| &*other.name);
+        let target = names.find(|name| self.may_start(id, name) && is_ready(name))?;
+        Some((&service.name, target))
     }
 
     fn may_start(&self, id: &str, node: &str) -> bool {

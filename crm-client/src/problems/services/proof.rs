@@ -8,8 +8,9 @@
 //! protected. In the scheduler's model, `top` is a top-level resource, and its *leaves* are its primitives' instances.
 
 use crm_assess::Protection;
+use crm_core::Score;
 use crm_core::scheduler::Plan;
-use crm_core::scheduler::model::{Cluster, RscIx};
+use crm_core::scheduler::model::{Cluster, Role, RscIx, View as _};
 
 use crate::problems::{Assessment, Daemon};
 use crate::service::readiness::Readiness;
@@ -75,11 +76,16 @@ fn needed_parts(cluster: &Cluster, top: RscIx, service: &Service) -> Vec<Vec<Rsc
 
 /// Decides whether the failover of a protected service has been tested, and when: it must have run on every takeover node.
 pub(super) fn judge_failover_test(service: &mut Service, plan: &Plan) {
+    let Some(top) = plan.resource(&service.name) else { return };
+    let moved = service_to_move(plan, top);
+    let name = &plan[moved].xml_id;
+
     // A move has to override such a rule, and its constraint would then keep the rule from reacting to a failed check.
-    let follows_attribute = plan.constraints.locations.iter().any(|location| {
-        location.attribute.is_some() && service.has_part(&plan[location.rsc].xml_id)
-    });
-    let name = &service.name;
+    let follows_attribute = plan
+        .constraints
+        .locations
+        .iter()
+        .any(|location| location.attribute.is_some() && plan.top_of(location.rsc) == moved);
     let ending =
         if follows_attribute { format!(" && crm resource clear {name}") } else { String::new() };
 
@@ -96,6 +102,27 @@ pub(super) fn judge_failover_test(service: &mut Service, plan: &Plan) {
         let tests = evidence.runs.iter().filter(|run| evidence.takeover_nodes.contains(&run.node));
         evidence.failover_tested_at = tests.filter_map(|run| run.last_ran).min();
     }
+}
+
+/// The service to move in a test. A promotable clone and the services that follow its primary move together, so they
+/// share one test: that of a running group among them, or else that of the clone.
+fn service_to_move(plan: &Plan, service: RscIx) -> RscIx {
+    let ties = plan.colocations.iter().filter(|colocation| {
+        colocation.score >= Score::INFINITY && colocation.primary_role == Some(Role::Promoted)
+    });
+    let ties: Vec<(RscIx, RscIx)> =
+        ties.map(|tie| (plan.top_of(tie.dependent), plan.top_of(tie.primary))).collect();
+
+    let followed = ties.iter().find(|(follower, _)| *follower == service);
+    let clone = followed.map_or(service, |(_, clone)| *clone);
+
+    let is_running_group = |top: RscIx| {
+        let is_group = !plan[top].is_primitive() && !plan[top].variant.is_many();
+        is_group && plan.leaves(top).iter().any(|&leaf| !plan[leaf].active_on.is_empty())
+    };
+    let group =
+        ties.iter().find(|&&(follower, primary)| primary == clone && is_running_group(follower));
+    group.map_or(clone, |(follower, _)| *follower)
 }
 
 /// Notes for each protected service whether a fence device has ever reset the nodes on which it runs.

@@ -157,6 +157,35 @@ fn a_hold_is_a_notice_and_a_failure_is_a_warning() {
 }
 
 #[test]
+fn a_maintenance_becomes_a_warning_after_a_day() {
+    for (age_s, codes) in
+        [(86_000, "node-maintenance"), (86_400, "maintenance-overdue node-maintenance")]
+    {
+        let mut pair = Pair::new().attribute("n1", "maintenance", "on");
+        let since = &mut pair.daemon.observed.bulletin.maintenance_since;
+        since.insert("node-maintenance/n1".into(), now() - age_s);
+
+        let problems = pair.expect("unknown", codes);
+        assert_eq!(problems[0].commands(), ["crm node ready n1"]);
+    }
+}
+
+#[test]
+fn a_defect_of_the_active_node_offers_the_move_to_a_node_without_one() {
+    let offers_move = |lacking: &str, ready: &str| {
+        let no_route = Outcome::Absent("it has no default route".into());
+        let pair = Pair::new().check(lacking, "ip", Need::Resource, no_route);
+        let problems = pair.check(ready, "ip", Need::Resource, present("")).assess().problems;
+
+        let defect = problems.iter().find(|problem| problem.code == Code::NodeNotReady).unwrap();
+        defect.commands().iter().find(|command| command.contains("move")).map(ToString::to_string)
+    };
+
+    assert_eq!(offers_move("n1", "n2").unwrap(), "crm resource move web n2 --wait");
+    assert_eq!(offers_move("n2", "n1"), None);
+}
+
+#[test]
 fn one_copy_of_the_data_is_no_protection() {
     let problems =
         Pair::new().attribute("n2", "master-disk", "10").expect(EXPOSED, "protection-lost");

@@ -17,7 +17,9 @@ pub fn default_route(ip: IpAddr) -> Job {
             host.skip(Need::Resource, &subject, "routing rules decide which packets use it")
         }
         Ok(route) => {
-            let reason = format!("it has no default route for {family}");
+            let reason = format!(
+                "it has no default route for {family}, so it cannot answer clients in other networks"
+            );
             host.expect(Need::Resource, &subject, route == DefaultRoute::Main, reason);
         }
         // The check of the interface reports that.

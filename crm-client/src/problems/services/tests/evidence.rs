@@ -93,6 +93,14 @@ fn a_failover_is_untested_until_the_service_has_run_on_the_other_node() {
 }
 
 #[test]
+fn services_that_move_with_a_primary_share_one_test() {
+    let mut pair = Pair::new();
+    pair.watch(&results(50, &[("start", "disk:1")]));
+
+    assert_eq!(pair.evidence("disks").test_command.unwrap(), "crm resource move web n2 --wait");
+}
+
+#[test]
 fn a_start_that_has_not_passed_its_check_is_no_test() {
     let mut events = switchover();
     let unanswered = Event {

@@ -14,6 +14,9 @@ const EXIT_REASON: &str = "ocf-exit-reason:";
 /// The longest reason kept, in bytes: it goes into the replicated status.
 const REASON_MAX: usize = 256;
 
+/// The most bytes that the steps of a condition may have, as text.
+const ADVICE_MAX: usize = 512;
+
 /// How many conditions of one monitor are kept.
 const MAX_CONDITIONS: usize = 16;
 
@@ -87,15 +90,21 @@ pub fn warnings(stderr: &[u8]) -> Vec<String> {
 /// The conditions that a monitor wrote to standard error, the worst first. Their texts pass through `mask`, and then have the
 /// form of [`exit_reason`].
 pub fn conditions(stderr: &[u8], mask: impl Fn(&str) -> String) -> Vec<Condition> {
-    let text = String::from_utf8_lossy(stderr);
-    let read = text.lines().filter_map(Condition::from_line);
-    let mut all: Vec<_> =
-        read.map(|it| it.unwrap_or_else(|error| Condition::invalid(&error))).collect();
+    let mut all = Condition::all_in(&String::from_utf8_lossy(stderr));
     all.sort_by_key(|condition| Reverse(condition.severity));
     let omitted = all.split_off(all.len().min(MAX_CONDITIONS));
-    for text in all.iter_mut().flat_map(|it| [&mut it.text, &mut it.advice]) {
+
+    for Condition { text, advice, .. } in &mut all {
         *text = as_reason(&mask(text));
+
+        // A command that is cut could do something else, so the advice is then only a sentence.
+        if advice.has_commands() && advice.to_string().len() <= ADVICE_MAX {
+            advice.texts_mut().for_each(|text| *text = mask(text).replace(char::is_control, ""));
+        } else {
+            *advice = as_reason(&mask(&advice.to_string())).into();
+        }
     }
+
     all.extend(omitted.first().map(|worst| {
         let text = format!("its agent has reported {} further conditions", omitted.len());
         Condition::omitted(worst.severity, text)

@@ -8,6 +8,7 @@ use std::os::unix::fs::FileExt as _;
 use std::time::{Duration, Instant};
 
 use crm_scalar::condition::{Condition, Severity};
+use crm_scalar::step::Step;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -278,7 +279,7 @@ fn run_unusable(context: &Context, action: &str, reason: &str, resident: &Reside
         }
         "monitor" if !context.is_probe() => {
             let text = format!("this check cannot run, so it causes no failover: {reason}");
-            let advice = "correct that, and run 'systemctl reload keepalived' on that node";
+            let advice = Step::repair("systemctl reload keepalived").after("correct that").here();
             let condition = Condition::new(Severity::Warning, "check-unusable", text, advice);
             crate::condition::report(&[condition]);
         }

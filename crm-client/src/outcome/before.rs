@@ -39,6 +39,7 @@ impl Impairment {
             if let Trouble::Condition { resource, node, severity, text, advice, .. } = trouble
                 && severity == Severity::Critical
             {
+                let advice = advice.to_string();
                 all.push(Impairment { resource: base(&resource).into(), node, text, advice });
             }
         }

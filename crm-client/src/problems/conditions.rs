@@ -59,7 +59,7 @@ pub(super) fn problem(
     {
         steps
     } else {
-        vec![steps::of_agent(advice)]
+        steps::of_agent(advice)
     };
 
     let done = progress.map_or(String::new(), |percent| format!(", {percent}% done"));

@@ -32,7 +32,7 @@ fn problem(data: &Replicated) -> Option<Problem> {
             Code::DataOutdated,
             &data.id,
             text,
-            [steps::of_agent(&volume.advice)],
+            steps::of_agent(&volume.advice),
         ));
     }
 

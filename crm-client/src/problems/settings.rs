@@ -58,7 +58,7 @@ fn full_volume(cib: &Element, trouble: &Trouble) -> Vec<Obstacle> {
         resource: resource.into(),
         node: other.into(),
         reason: format!("{resource} could not start again: {text}"),
-        remedy: steps::of_agent(advice),
+        remedy: steps::next_of_agent(advice),
         is_conclusive: false,
     };
     nodes.filter(|other| other != node).map(obstacle).collect()
@@ -96,7 +96,12 @@ fn unfit(cib: &Element, trouble: Trouble) -> Option<Unfit> {
         {
             let resource = base(&resource).to_string();
             let reason = format!("{resource} on {node}: {text}");
-            Some(Unfit { node, resource: Some(resource), reason, remedy: steps::of_agent(&advice) })
+            Some(Unfit {
+                node,
+                resource: Some(resource),
+                reason,
+                remedy: steps::next_of_agent(&advice),
+            })
         }
         _ => None,
     }
@@ -197,8 +202,13 @@ fn lossy_instance(cib: &Element, trouble: Trouble) -> Option<LossyInstance> {
     }
 
     let reason = format!("{resource} on {node}: {text}");
-    let obstacle =
-        Obstacle { resource, node, reason, remedy: steps::of_agent(&advice), is_conclusive: false };
+    let obstacle = Obstacle {
+        resource,
+        node,
+        reason,
+        remedy: steps::next_of_agent(&advice),
+        is_conclusive: false,
+    };
     Some(LossyInstance { obstacle, is_chosen: severity == Severity::Notice })
 }
 

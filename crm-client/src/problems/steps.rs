@@ -1,6 +1,6 @@
 //! The steps that several checks advise.
 
-use crm_core::scalar::step::Step;
+use crm_core::scalar::step::{Advice, Step};
 
 pub(super) fn why(name: &str) -> Step {
     Step::inspect(format!("crm why {name}"), "has the details")
@@ -64,9 +64,12 @@ pub(super) fn edit(id: &str, purpose: impl Into<String>) -> Step {
 }
 
 /// The advice of an agent, which may be empty.
-pub(super) fn of_agent(advice: &str) -> Step {
-    Step::remark(match advice {
-        "" => "it ends when the agent no longer reports it",
-        advice => advice,
-    })
+pub(super) fn of_agent(advice: &Advice) -> Vec<Step> {
+    if advice.0.is_empty() { vec![next_of_agent(advice)] } else { advice.0.clone() }
+}
+
+/// The first of these steps.
+pub(super) fn next_of_agent(advice: &Advice) -> Step {
+    let first = advice.0.first().cloned();
+    first.unwrap_or_else(|| Step::remark("it ends when the agent no longer reports it"))
 }

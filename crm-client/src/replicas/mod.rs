@@ -426,7 +426,7 @@ fn add_reports(data: &mut Replicated, observed: &Observed, troubles: &[Trouble])
                 continue;
             }
 
-            let condition = Condition::new(*severity, code, text, advice);
+            let condition = Condition::new(*severity, code, text, advice.clone());
             copy.conditions.push(Condition { progress: *progress, ..condition });
 
             // Planned work may stop a failed primary even if no copy can take over. A critical condition therefore
@@ -478,7 +478,7 @@ mod tests {
             severity: Severity::Critical,
             progress: None,
             text: String::new(),
-            advice: String::new(),
+            advice: "".into(),
             delay_s: None,
         };
 

@@ -1,13 +1,17 @@
 //! What an agent reports about a resource that runs, such as a lost replica. It is no failure.
 //!
 //! A monitor writes each condition to standard error as one line: [`PREFIX`], and then the severity, code, progress, text
-//! and advice, separated by tabs.
+//! and advice, separated by tabs. If the advice has commands, a built-in agent adds a second line with its steps in JSON.
 
 use std::fmt;
 use std::str::FromStr;
 
+use crate::step::{Advice, Step};
+
 /// The beginning of such a line.
 pub const PREFIX: &str = "crm-condition:";
+/// The beginning of the line with the steps.
+const STEPS_PREFIX: &str = "crm-steps:";
 /// The environment variable that tells an agent that its conditions reach the cluster. Remote nodes lack it.
 pub const SUPPORTED: &str = "CRM_CONDITIONS";
 /// The code for an instance of a clone that misses another one. That is expected while no other instance runs.
@@ -82,7 +86,7 @@ impl FromStr for Severity {
     }
 }
 
-/// See the module. Its `Display` form is the line, without a newline.
+/// See the module. Its `Display` form is what a monitor writes, without the last newline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     /// How urgent it is.
@@ -94,7 +98,7 @@ pub struct Condition {
     /// What is wrong.
     pub text: String,
     /// What to do; may be empty.
-    pub advice: String,
+    pub advice: Advice,
 }
 
 impl Condition {
@@ -103,7 +107,7 @@ impl Condition {
         severity: Severity,
         code: &str,
         text: impl Into<String>,
-        advice: impl Into<String>,
+        advice: impl Into<Advice>,
     ) -> Condition {
         Condition {
             severity,
@@ -139,9 +143,28 @@ impl Condition {
         Ok(Condition { progress, ..Condition::new(severity, code, text, advice) })
     }
 
+    /// Reads all conditions in an agent's output.
+    pub fn all_in(output: &str) -> Vec<Condition> {
+        let mut all = Vec::new();
+        let mut lines = output.lines().peekable();
+
+        while let Some(line) = lines.next() {
+            let Some(condition) = Condition::from_line(line) else { continue };
+            let steps = lines.peek().and_then(|next| next.strip_prefix(STEPS_PREFIX));
+
+            let condition = match steps.map(serde_json::from_str) {
+                None => condition,
+                Some(Ok(advice)) => condition.map(|condition| Condition { advice, ..condition }),
+                Some(Err(error)) => Err(format!("its steps cannot be read: {error}")),
+            };
+            all.push(condition.unwrap_or_else(|error| Condition::invalid(&error)));
+        }
+        all
+    }
+
     /// Reads a line of an agent's output; none if it is another kind of line. Other output may lack its newline, so the
     /// prefix need not come first.
-    pub fn from_line(line: &str) -> Option<Result<Condition, String>> {
+    fn from_line(line: &str) -> Option<Result<Condition, String>> {
         let mut fields = line.split_once(PREFIX)?.1.splitn(5, '\t');
         Some(Condition::from_fields(std::array::from_fn(|_| fields.next().unwrap_or_default())))
     }
@@ -158,7 +181,10 @@ impl Condition {
             Severity::Warning,
             "invalid-condition",
             text,
-            "correct the agent; see 'crm help condition'",
+            [
+                Step::manual("correct the agent"),
+                Step::inspect("crm help condition", "shows the format"),
+            ],
         )
     }
 }
@@ -166,8 +192,15 @@ impl Condition {
 impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let progress = self.progress.map(|percent| percent.to_string()).unwrap_or_default();
-        let [text, advice] = [&self.text, &self.advice].map(|it| it.replace(char::is_control, " "));
-        write!(f, "{PREFIX}{}\t{}\t{progress}\t{text}\t{advice}", self.severity, self.code)
+        let text = self.text.replace(char::is_control, " ");
+        let advice = self.advice.to_string().replace(char::is_control, " ");
+        write!(f, "{PREFIX}{}\t{}\t{progress}\t{text}\t{advice}", self.severity, self.code)?;
+
+        if self.advice.has_commands() {
+            let steps = serde_json::to_string(&self.advice).map_err(|_| fmt::Error)?;
+            write!(f, "\n{STEPS_PREFIX}{steps}")?;
+        }
+        Ok(())
     }
 }
 
@@ -181,6 +214,21 @@ mod tests {
         let read = Condition::from_line(&format!("noise{written}"));
         assert_eq!(read, Some(Ok(Condition { text: "a b c".into(), ..written })));
         assert_eq!(Condition::from_line("WARNING: lag"), None);
+    }
+
+    #[test]
+    fn steps_reach_the_reader_with_their_own_condition() {
+        let attach = Step::destructive("drbdadm attach r0", "repair the disk").here();
+        let typed = Condition::new(Severity::Warning, "disk-failed", "it has no disk", attach);
+        let plain = Condition::new(Severity::Notice, "lag", "it lags", "run 'reboot'");
+
+        let read = Condition::all_in(&format!("{plain}\n{typed}\n{plain}\n"));
+        assert_eq!(read, [plain.clone(), typed, plain]);
+        assert!(!read[0].advice.has_commands());
+        assert_eq!(
+            read[1].advice.clone().from_node("n1").to_string(),
+            "repair the disk, then run 'drbdadm attach r0' on n1"
+        );
     }
 
     #[test]

@@ -7,6 +7,9 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// Stands for the node of an agent, until the daemon there puts in its name.
+const AGENTS_NODE: &str = "that node";
+
 /// What a step can do to the cluster.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
@@ -91,6 +94,12 @@ impl Step {
         self.on_each([node])
     }
 
+    /// For an agent: the command has to run on the agent's own node.
+    #[must_use]
+    pub fn here(self) -> Step {
+        self.on(AGENTS_NODE)
+    }
+
     /// Sets the nodes on each of which the command has to run.
     #[must_use]
     pub fn on_each(self, nodes: impl IntoIterator<Item = impl Into<String>>) -> Step {
@@ -153,6 +162,65 @@ impl Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.render(str::to_string))
+    }
+}
+
+/// What an agent advises about a [condition](crate::condition). A sentence becomes one step without a command.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Advice(pub Vec<Step>);
+
+impl Advice {
+    /// Whether it has more than its sentence says, so that it has to be passed on as JSON too.
+    pub fn has_commands(&self) -> bool {
+        self.0.iter().any(|step| step.command.is_some())
+    }
+
+    /// Names the node that [`Step::here`] means.
+    #[must_use]
+    pub fn from_node(mut self, name: &str) -> Advice {
+        let nodes = self.0.iter_mut().flat_map(|step| &mut step.nodes);
+        nodes.filter(|node| *node == AGENTS_NODE).for_each(|node| name.clone_into(node));
+        self
+    }
+
+    /// Every text of its steps.
+    pub fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        self.0.iter_mut().flat_map(|step| {
+            let Step { kind: _, command, placeholders, nodes, purpose, precondition, warning } =
+                step;
+            let sentences = [command, purpose, precondition, warning].into_iter().flatten();
+            sentences.chain(placeholders).chain(nodes)
+        })
+    }
+}
+
+impl From<&str> for Advice {
+    fn from(sentence: &str) -> Advice {
+        Advice(Vec::from_iter((!sentence.is_empty()).then(|| Step::remark(sentence))))
+    }
+}
+
+impl From<String> for Advice {
+    fn from(sentence: String) -> Advice {
+        sentence.as_str().into()
+    }
+}
+
+impl From<Step> for Advice {
+    fn from(step: Step) -> Advice {
+        Advice(vec![step])
+    }
+}
+
+impl<const N: usize> From<[Step; N]> for Advice {
+    fn from(steps: [Step; N]) -> Advice {
+        Advice(steps.into())
+    }
+}
+
+impl fmt::Display for Advice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&help(&self.0))
     }
 }
 

@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crm_scalar::condition::{Condition, Severity};
+use crm_scalar::step::Step;
 use tokio::sync::broadcast;
 use tokio::time::{Instant, sleep};
 
@@ -153,9 +154,10 @@ impl Systemd {
     pub(crate) fn condition(&self, unit: &str) -> Option<Condition> {
         self.records().get(unit)?.is_restarting.then(|| {
             let text = format!("{unit} is being restarted outside the cluster");
-            let advice = format!(
-                "'systemctl status {unit}' shows the progress; if it hangs, put the node in standby"
-            );
+            let advice = [
+                Step::inspect(format!("systemctl status {unit}"), "shows the progress").here(),
+                Step::manual("if it hangs, put the node in standby"),
+            ];
             Condition::new(Severity::Critical, "unit-restarting", text, advice)
         })
     }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crm_scalar::condition::Severity;
+use crm_scalar::step::Advice;
 
 use crate::proto::{TroubleField, TroubleReport};
 
@@ -51,6 +52,19 @@ impl Field for Vec<String> {
 
     fn decode(values: &[String]) -> Option<Self> {
         Some(values.to_vec())
+    }
+}
+
+/// The sentence comes first, and then the steps in JSON if they have commands.
+impl Field for Advice {
+    fn encode(&self) -> Vec<String> {
+        let steps = serde_json::to_string(self).ok().filter(|_| self.has_commands());
+        std::iter::once(self.to_string()).chain(steps).collect()
+    }
+
+    fn decode(values: &[String]) -> Option<Self> {
+        let steps = values.get(1).and_then(|steps| serde_json::from_str(steps).ok());
+        steps.or_else(|| Some(values.first()?.as_str().into()))
     }
 }
 
@@ -247,7 +261,7 @@ troubles! {
     /// An agent or a check reports a [condition](crm_scalar::condition). It had lasted for `delay_s` when it was first
     /// reported, if that is known.
     Condition {
-        resource: String, node: String, severity: Severity, code: String, progress: Option<u8>, text: String, advice: String,
+        resource: String, node: String, severity: Severity, code: String, progress: Option<u8>, text: String, advice: Advice,
         delay_s: Option<u32>
     } = "the monitor of {resource} on {node} reports: {text}";
 }
@@ -329,6 +343,15 @@ impl TroubleReport {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn advice_keeps_its_steps_and_begins_with_its_sentence() {
+        let advice = Advice::from(crm_scalar::step::Step::repair("crm lvs in 192.0.2.1"));
+        let values = advice.encode();
+
+        assert_eq!(Advice::decode(&values), Some(advice));
+        assert_eq!(String::decode(&values).unwrap(), "run 'crm lvs in 192.0.2.1'");
+    }
 
     #[test]
     fn a_problem_of_a_newer_daemon_keeps_its_text() {

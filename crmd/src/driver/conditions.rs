@@ -35,6 +35,7 @@ pub(super) fn troubles(node: &str, mut all: Vec<Found>) -> Vec<Trouble> {
 
     let trouble = |Found { resource, condition, delay_s }| {
         let Condition { severity, code, progress, text, advice } = condition;
+        let advice = advice.from_node(node);
         let node = node.into();
         Trouble::Condition { resource, node, severity, code, progress, text, advice, delay_s }
     };

@@ -11,6 +11,7 @@
 use std::net::SocketAddr;
 
 use crm_scalar::condition::{Condition, PEER_UNREACHABLE, RESYNC, Severity, VOLUME_STALLED};
+use crm_scalar::step::{Advice, Step};
 
 use crate::status::{Connection, Disk, Peer, Stall, Status, Volume};
 use crate::{amount, stall};
@@ -64,9 +65,11 @@ pub fn uninitialized(status: &Status) -> Option<Condition> {
     let text = format!(
         "volume {number} of {resource} has no data on any node, so DRBD refuses every promotion"
     );
-    let advice = format!(
-        "'drbdadm status {resource}' shows the volumes. If this one is new and blank, attach it on all nodes, and run 'drbdadm new-current-uuid --clear-bitmap {resource}/{number}' on one"
+    let initialize = Step::destructive(
+        format!("drbdadm new-current-uuid --clear-bitmap {resource}/{number}"),
+        "if this one is new and blank, attach it on all nodes",
     );
+    let advice = [show_status(resource, "shows the volumes"), initialize.here()];
     Some(warning("volume-uninitialized", text, advice))
 }
 
@@ -81,8 +84,11 @@ fn stalled(status: &Status, stall: &Stall) -> Condition {
     let seconds = stall::TOLERANCE.as_secs();
     let text =
         format!("the disk of {subject} on this node has completed no request for {seconds} s");
-    let advice = "check that disk and its storage; see 'dmesg' on that node";
-    warning(VOLUME_STALLED, text, advice.into())
+    warning(
+        VOLUME_STALLED,
+        text,
+        [Step::manual("check that disk and its storage"), kernel_log().here()],
+    )
 }
 
 /// Reports blocks that `drbdadm verify` has found to differ from the primary.
@@ -91,9 +97,12 @@ fn differences(resource: &str, kib: u64) -> Condition {
         "a verification has found that {} of {resource} on this node differ from the primary",
         amount(kib)
     );
-    let advice = format!(
-        "'crm repair rebuild {resource}' overwrites this copy with that of the primary. If the disk of the primary is the faulty one, move the service first"
-    );
+    let advice = Step::destructive(
+        format!("crm repair rebuild {resource}"),
+        "make sure that the primary does not have the faulty disk",
+    )
+    .which("overwrites this copy with that of the primary")
+    .with_warning("if it has, move the service first");
     warning("copies-differ", text, advice)
 }
 
@@ -133,7 +142,7 @@ fn no_data(status: &Status) -> Condition {
 
     let text = format!("{resource} is primary, but has no {lack}");
     let advice =
-        format!("bring its peers or its disk back; 'drbdadm status {resource}' shows them");
+        [Step::manual("bring its peers or its disk back"), show_status(resource, "shows them")];
     Condition::new(Severity::Critical, "no-data", text, advice)
 }
 
@@ -141,8 +150,7 @@ fn no_data(status: &Status) -> Condition {
 fn io_suspended(resource: &str) -> Condition {
     let text =
         format!("all writes to {resource} wait until DRBD's fence handler has banned the peer");
-    // A quoted command in the advice marks the next step. These have no quotes, because there is nothing to do while
-    // the peer is being fenced.
+    // These commands are no steps, because there is nothing to do while the peer is being fenced.
     let advice = format!(
         "writes continue once the peer is online or fenced. Only if the kernel logs that the handler has failed, run: drbdadm fence-peer {resource}; and once its constraint exists: drbdadm resume-io {resource}"
     );
@@ -152,8 +160,8 @@ fn io_suspended(resource: &str) -> Condition {
 /// Reports that `drbdsetup` fails on a node.
 pub fn unknown(resource: &str, reason: &str) -> Condition {
     let text = format!("the state of {resource} cannot be read: {reason}");
-    let advice = "try 'drbdsetup events2 --now all' on that node, and see 'dmesg'";
-    warning(STATE_UNKNOWN, text, advice.into())
+    let repeat = Step::inspect("drbdsetup events2 --now all", "repeats the query");
+    warning(STATE_UNKNOWN, text, [repeat.here(), kernel_log().here()])
 }
 
 /// Reports a primary whose definition `drbdadm` cannot find.
@@ -161,8 +169,10 @@ pub fn undefined(resource: &str) -> Condition {
     let text = format!(
         "the definition of {resource} is missing or invalid, so DRBD cannot run its handlers"
     );
-    let advice =
-        format!("restore the file from the peer; 'drbdadm dump {resource}' shows what is wrong");
+    let advice = [
+        Step::manual("restore the file from the peer"),
+        Step::inspect(format!("drbdadm dump {resource}"), "shows what is wrong").here(),
+    ];
     warning("no-definition", text, advice)
 }
 
@@ -171,9 +181,13 @@ pub fn readdressed(resource: &str, file: &str, address: SocketAddr) -> Condition
     let text = format!(
         "{resource} replicates over {address}, but {file} has another address or port, so it may not connect after its next start"
     );
-    let advice = format!(
-        "correct the file; 'drbdsetup show {resource}' prints the addresses in use. If the change is intended, make it on all nodes, and run 'drbdadm adjust {resource}' on each"
-    );
+    let advice = [
+        Step::manual("correct the file"),
+        Step::inspect(format!("drbdsetup show {resource}"), "prints the addresses in use").here(),
+        Step::repair(format!("drbdadm adjust {resource}"))
+            .after("if the change is intended, make it on all nodes")
+            .which("on each of them applies it"),
+    ];
     warning("definition-differs", text, advice)
 }
 
@@ -194,8 +208,16 @@ fn peer_name(peer: &Peer) -> &str {
     peer.name.as_deref().unwrap_or("the peer")
 }
 
-fn warning(code: &str, text: String, advice: String) -> Condition {
+fn warning(code: &str, text: String, advice: impl Into<Advice>) -> Condition {
     Condition::new(Severity::Warning, code, text, advice)
+}
+
+fn show_status(resource: &str, purpose: &str) -> Step {
+    Step::inspect(format!("drbdadm status {resource}"), purpose).here()
+}
+
+fn kernel_log() -> Step {
+    Step::inspect("dmesg", "shows the kernel's messages")
 }
 
 /// Reports a peer that is not connected.
@@ -205,15 +227,17 @@ fn disconnected(resource: &str, peer: &Peer) -> Condition {
     if peer.connection == Connection::StandAlone {
         let text =
             format!("{effect}: DRBD has given up the connection, as it does after a split brain");
-        let advice = format!(
-            "'crm repair split-brain {resource}' reconnects it, and asks before it discards anything"
-        );
+        let advice = Step::destructive(
+            format!("crm repair split-brain {resource}"),
+            "make sure that the nodes can reach each other",
+        )
+        .which("reconnects it, and asks before it discards anything");
         return warning("standalone", text, advice);
     }
 
     let text = format!("{effect}: the connection is down");
     let advice = "check the replication link and its firewall; DRBD reconnects by itself";
-    warning(PEER_UNREACHABLE, text, advice.into())
+    warning(PEER_UNREACHABLE, text, advice)
 }
 
 /// The disk of one volume. The order is by state, worst first, and then by number.
@@ -262,9 +286,16 @@ fn of_copy(
 
     if disk.is_lost() {
         let text = format!("{subject} has no disk on {node}: it is {disk}");
-        let advice = format!(
-            "see 'dmesg' there. If the disk works again, run 'drbdadm attach {resource}' there; after replacing it, run 'crm repair rebuild {resource}'"
-        );
+        let advice = [
+            kernel_log().which("on the node of that disk shows the error"),
+            Step::repair(format!("drbdadm attach {resource}"))
+                .provided("the disk works again")
+                .which("on that node uses it again"),
+            Step::destructive(
+                format!("crm repair rebuild {resource}"),
+                "otherwise replace the disk",
+            ),
+        ];
         return Some(warning("disk-failed", text, advice));
     }
 
@@ -273,8 +304,10 @@ fn of_copy(
         return Some(resynchronizing(resource, &text, peer));
     }
 
-    let advice =
-        format!("it needs a connection to an up-to-date copy; see 'drbdadm status {resource}'");
+    let advice = [
+        Step::remark("it needs a connection to an up-to-date copy"),
+        show_status(resource, "shows the connections"),
+    ];
     Some(warning("copy-outdated", text, advice))
 }
 
@@ -282,11 +315,11 @@ fn of_copy(
 fn resynchronizing(resource: &str, copy_state: &str, peer: &Peer) -> Condition {
     let text = format!("{copy_state}, and is being resynchronized{}", remainder(peer));
     let advice = if peer.is_paused() {
-        format!(
-            "unless it waits for another resource, run 'drbdadm resume-sync {resource}' on both nodes"
-        )
+        Step::repair(format!("drbdadm resume-sync {resource}"))
+            .provided("it does not wait for another resource")
+            .which("on both nodes continues it")
     } else {
-        "keep the node with the up-to-date copy running until that has finished".into()
+        Step::remark("keep the node with the up-to-date copy running until that has finished")
     };
     Condition { progress: peer.progress(), ..warning(RESYNC, text, advice) }
 }
@@ -337,7 +370,7 @@ mod tests {
     #[test]
     fn the_first_command_of_the_advice_is_the_next_step_and_loses_nothing() {
         let command = |text: &str| {
-            let advice = of(&read_one(text, "r0")).pop().unwrap().advice;
+            let advice = of(&read_one(text, "r0")).pop().unwrap().advice.to_string();
             advice.split('\'').nth(1).map(String::from)
         };
         let healthy = example("Primary Connected Secondary UpToDate UpToDate");
@@ -378,7 +411,7 @@ mod tests {
             + "exists device name:r0 volume:1 disk:Inconsistent
             exists peer-device name:r0 peer-node-id:0 volume:1 peer-disk:Inconsistent";
         assert_eq!(codes(&text), "volume-uninitialized");
-        assert!(of(&read_one(&text, "r0"))[0].advice.contains("--clear-bitmap r0/1"));
+        assert!(of(&read_one(&text, "r0"))[0].advice.to_string().contains("--clear-bitmap r0/1"));
 
         let lost_source = text.replace("peer-disk:Inconsistent", "peer-disk:Diskless");
         assert_eq!(codes(&lost_source), "copy-outdated disk-failed no-data");

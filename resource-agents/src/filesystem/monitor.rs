@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use crm_scalar::condition::{Condition, Severity};
+use crm_scalar::step::Step;
 use nix::fcntl::OFlag;
 use nix::mount::MsFlags;
 
@@ -83,9 +84,10 @@ fn damage(context: &Context, target: &Target<'_>, count: u32) -> Condition {
     let resource = context.resource();
 
     let text = format!("the file system on {} has recorded errors: {count}", target.device);
-    let advice = format!(
-        "at a quiet time, run 'crm -w resource stop {resource}', then e2fsck -f on the device, and start the resource again"
-    );
+    let advice = [
+        Step::repair(format!("crm -w resource stop {resource}")).after("wait for a quiet time"),
+        Step::manual("then run e2fsck -f on the device, and start the resource again"),
+    ];
     Condition::new(Severity::Warning, "fsck-needed", text, advice)
 }
 

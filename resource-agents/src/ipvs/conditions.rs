@@ -10,17 +10,21 @@ use crm_lvs::director::report::{ServiceReport, State};
 use crm_lvs::run::control::Report;
 use crm_lvs::run::{Refusal, Role, SyncProblem};
 use crm_scalar::condition::{Condition, FORWARDING_OFF, NO_REAL_SERVER, Severity, TABLE_REFUSED};
+use crm_scalar::step::Step;
 
 pub use crate::interface::is_foreign;
 
 // Advice for the administrator.
-const DETAILS: &str = "'crm lvs' on that node shows the result of each check";
-const COMPARE_DIRECTORS: &str = "'crm lvs' shows the checks of each node; the director moves by itself if a standby \
+const DETAILS: &str = "shows the result of each check";
+const COMPARE_DIRECTORS: &str = "shows the checks of each node; the director moves by itself if a standby \
     reaches the servers";
 const CHOOSE_A_CHECK: &str = "choose a check with the parameter checktype or service, and with checkport if the \
     servers have no port; checktype=on confirms that none is wanted";
-const ADD_A_CHECK: &str =
-    "'crm lvs' on that node lists them; configure a check to have failed servers taken out";
+const ADD_A_CHECK: &str = "lists them; configure a check to have failed servers taken out";
+
+fn show_servers(purpose: &str) -> Step {
+    Step::inspect("crm lvs", purpose).here()
+}
 
 /// Returns all conditions of a director, except for those of [`of_addresses`] and [`of_forwarding`].
 pub fn of(report: &Report) -> Vec<Condition> {
@@ -99,7 +103,10 @@ pub fn of_forwarding(
     let severity =
         if report.role == Role::Director { Severity::Critical } else { Severity::Warning };
     let text = "the replies of the real servers are dropped, because IP forwarding is off";
-    let advice = "run 'sysctl -w net.ipv4.ip_forward=1' on that node, and correct what resets it in /etc/sysctl.conf or /etc/sysctl.d";
+    let advice = [
+        Step::repair("sysctl -w net.ipv4.ip_forward=1").here(),
+        Step::manual("correct what resets it in /etc/sysctl.conf or /etc/sysctl.d"),
+    ];
     Some(Condition::new(severity, FORWARDING_OFF, text, advice))
 }
 
@@ -140,8 +147,8 @@ fn of_configuration(report: &Report) -> Vec<Condition> {
     let mut conditions = Vec::new();
 
     for (coverage, severity, advice) in [
-        (Coverage::Missing, Severity::Warning, CHOOSE_A_CHECK),
-        (Coverage::Disabled, Severity::Notice, ADD_A_CHECK),
+        (Coverage::Missing, Severity::Warning, Step::remark(CHOOSE_A_CHECK)),
+        (Coverage::Disabled, Severity::Notice, show_servers(ADD_A_CHECK)),
     ] {
         let services = services_with_coverage(report, coverage);
         if !services.is_empty() {
@@ -188,12 +195,14 @@ fn of_service(report: &ServiceReport, role: Role) -> Vec<Condition> {
         conditions.push(no_real_server(report, severity));
     } else if !down.is_empty() {
         let text = format!("{service} has real servers that fail their checks: {down}");
-        conditions.push(Condition::new(Severity::Warning, "real-server-down", text, DETAILS));
+        let advice = show_servers(DETAILS);
+        conditions.push(Condition::new(Severity::Warning, "real-server-down", text, advice));
     }
 
     if is_active && !drained.is_empty() {
         let text = format!("{service} has drained real servers: {drained}");
-        let advice = "'crm lvs in ADDRESS' ends that";
+        let advice =
+            Step::repair("crm lvs in ADDRESS").with_placeholders(&["ADDRESS"]).which("ends that");
         conditions.push(Condition::new(Severity::Notice, "real-server-drained", text, advice));
     }
     conditions
@@ -223,8 +232,8 @@ fn no_real_server(report: &ServiceReport, severity: Severity) -> Condition {
     if let Some(fallback) = report.fallback {
         text += &format!(", so clients get the fallback {fallback}");
     }
-    let advice = if severity == Severity::Critical { COMPARE_DIRECTORS } else { DETAILS };
-    Condition::new(severity, NO_REAL_SERVER, text, advice)
+    let purpose = if severity == Severity::Critical { COMPARE_DIRECTORS } else { DETAILS };
+    Condition::new(severity, NO_REAL_SERVER, text, show_servers(purpose))
 }
 
 #[cfg(test)]

@@ -2,20 +2,22 @@
 
 use std::fmt;
 
+use crm_scalar::step::Advice;
+
 /// A problem of a replica, with advice for the administrator.
 ///
-/// The first command in single quotes in `advice` is the next step, so it must never be one that gives up data.
+/// The first step of `advice` is the next one, so it must never give up data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Defect {
     /// What is wrong.
     pub text: String,
     /// What to do.
-    pub advice: String,
+    pub advice: Advice,
 }
 
 impl Defect {
     /// A defect with its advice.
-    pub fn new(text: impl Into<String>, advice: impl Into<String>) -> Self {
+    pub fn new(text: impl Into<String>, advice: impl Into<Advice>) -> Self {
         Self { text: text.into(), advice: advice.into() }
     }
 }

@@ -1,6 +1,7 @@
 //! Reports errant transactions: those that a replica has committed, and that its primary lacks.
 
 use crm_scalar::condition::{Condition, Severity};
+use crm_scalar::step::Step;
 
 use super::client::Client;
 use crm_scalar::gtid::Surplus;
@@ -36,6 +37,6 @@ pub fn condition(client: &Client<'_>, errant: &[Surplus]) -> Option<Condition> {
         Severity::Notice,
         ERRANT_TRANSACTIONS,
         format!("the primary lacks transactions that this replica has from server {server}"),
-        format!("to see {part}, run '{command} {logs}' on the replica"),
+        Step::inspect(format!("{command} {logs}"), format!("shows {part}")).here(),
     ))
 }

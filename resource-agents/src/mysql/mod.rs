@@ -22,6 +22,7 @@
 use std::time::{Duration, Instant};
 
 use crm_scalar::condition::{Condition, RESYNC, Severity};
+use crm_scalar::step::Advice;
 
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
@@ -548,7 +549,7 @@ fn warn_on_failure<T>(prefix: &str, result: Result<T, Failure>) {
 }
 
 /// A condition with the severity of a warning.
-fn warning(code: &str, text: String, advice: impl Into<String>) -> Condition {
+fn warning(code: &str, text: String, advice: impl Into<Advice>) -> Condition {
     Condition::new(Severity::Warning, code, text, advice)
 }
 

@@ -151,7 +151,7 @@ impl Monitor<'_> {
             (text, "save what was written since, check the mounts, and restart the resource")
         } else if let Some(text) = self.server.emptied() {
             let advice = if self.context.is_promotable() {
-                "if this is the primary, run 'crm resource move' to an intact replica. Then reseed this node"
+                "if this is the primary, move it to an intact replica. Then reseed this node"
             } else {
                 "dump what the server can still read before it stops, and restore the rest from a backup"
             };

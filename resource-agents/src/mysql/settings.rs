@@ -181,7 +181,7 @@ impl fmt::Display for UnsafeValue<'_> {
 impl UnsafeValue<'_> {
     /// The condition of a running server.
     pub(super) fn condition(&self) -> Condition {
-        const RESTART: &str = "restart that server with a standby and 'crm node online'";
+        const RESTART: &str = "restart that server by putting its node in standby and back online";
         let Setting { name, safe, harm, .. } = self.setting;
 
         let (severity, code, next_step) = match harm {

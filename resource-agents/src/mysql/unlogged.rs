@@ -30,7 +30,7 @@ pub fn filter(client: &Client<'_>, server: &Server<'_>) -> Result<Option<Conditi
 
     let text =
         format!("this primary has {option}, so a failover loses the changes that it does not log");
-    let advice = "if that is not intended, remove the option on every node, run 'crm resource restart' on the clone, \
+    let advice = "if that is not intended, remove the option on every node, restart the clone, \
                   and reseed the replicas";
     Ok(Some(Condition::new(Severity::Notice, REPLICATION_FILTERED, text, advice)))
 }

@@ -21,7 +21,7 @@ pub fn replaced_program(pid: i32) -> Option<Condition> {
     let is_replaced = program.to_string_lossy().ends_with(" (deleted)");
 
     let text = "the server still runs a program that has been replaced, as by an upgrade";
-    let advice = "upgrade the other nodes too; then restart this server with a standby and 'crm node online'";
+    let advice = "upgrade the other nodes too; then restart this server by putting its node in standby and back online";
     is_replaced.then(|| warning("restart-needed", text.into(), advice))
 }
 

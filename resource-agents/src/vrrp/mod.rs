@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
 use crm_scalar::condition::{Condition, Severity};
+use crm_scalar::step::Step;
 
 use crate::addresses::entry::{self, Entry};
 use crate::attribute;
@@ -255,11 +256,10 @@ fn failed_checks(context: &Context) -> Vec<Condition> {
         let track = Track { verdict: Verdict::of(context, &track.name), ..track };
         track.is_degraded().then(|| {
             let text = format!("its check {} fails, which lowers its priority", track.name);
-            let advice = format!(
-                "repair what {} tests on that node; 'crm why {}' has its output",
-                track.name,
-                context.resource()
-            );
+            let advice = [
+                Step::manual(format!("repair what {} tests on that node", track.name)),
+                Step::inspect(format!("crm why {}", context.resource()), "has its output"),
+            ];
             Condition::new(Severity::Warning, "check-failed", text, advice)
         })
     };

@@ -18,8 +18,6 @@ REPAIR = re.compile(
     r"|repair|configure delete|maintenance off)|systemctl (?:disable|unmask|stop))(?: [a-z0-9@._-]+)*"
     r"|crm cluster fence-test|crm_attribute -n [\w-]+ -v node\d"
 )
-# The advice of an agent is a sentence, which the administrator reads.
-QUOTED_REPAIR = re.compile(f"'({REPAIR.pattern})'")
 # Advice that gives up the newest rows, because their node is lost.
 OVERRIDES = ("crm repair accept", "crm_attribute")
 LOSSLESS = re.compile(r"has every transaction|[Nn]othing (is|will be) lost")
@@ -191,7 +189,7 @@ class Administrator:
             subject = next((node for node in self.nodes if node.name == problem["subject"]), None)
             for step in problem["steps"]:
                 place = next((node for node in self.nodes if node.name in step["nodes"]), subject)
-                commands = filter(REPAIR.fullmatch, [step["command"]]) if step["command"] else QUOTED_REPAIR.findall(step["text"])
+                commands = filter(REPAIR.fullmatch, [step["command"] or ""])
 
                 for command in filter(self.is_true, commands):
                     if not command.startswith(("crm cluster start", "crm cluster restart", "systemctl")):

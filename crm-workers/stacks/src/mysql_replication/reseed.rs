@@ -215,7 +215,7 @@ impl Replica {
             "{node} has transactions that {primary} lacks, and they will remain only in its old files"
         ));
         for condition in errant {
-            dialog.note(condition.advice);
+            dialog.note(condition.advice.to_string());
         }
         Ok(())
     }

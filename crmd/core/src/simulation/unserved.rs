@@ -33,7 +33,7 @@ impl World {
             code: code.into(),
             progress: None,
             text: "it is broken".into(),
-            advice: String::new(),
+            advice: "".into(),
             delay_s: None,
         });
         self.feed(node, Input::Troubles(trouble.into_iter().collect()));

@@ -5,6 +5,7 @@
 
 use crm_core::checks::Answer;
 use crm_core::scalar::condition::{ANSWER_AWAITED, Condition, NO_ANSWER, Severity};
+use crm_core::scalar::step::Step;
 
 use super::requests::Reply;
 use super::survey::{Duty, Role};
@@ -183,9 +184,10 @@ impl Watch {
         match &self.duty.role {
             Role::Host { .. } => {
                 let text = format!("{} fails its check: {reason}", self.name());
-                let advice = format!(
-                    "read the service's log on that node; 'crm why {subject}' shows where else it can run"
-                );
+                let advice = [
+                    Step::manual("read the service's log on that node"),
+                    Step::inspect(format!("crm why {subject}"), "shows where else it can run"),
+                ];
                 Condition::new(Severity::Critical, NO_ANSWER, text, advice)
             }
             Role::Client { host } => {

@@ -12,6 +12,7 @@
 //! The [parent module](super) has the other terms.
 
 use crm_scalar::gtid::Position;
+use crm_scalar::step::{Advice, Step};
 
 use super::facts::Facts;
 use super::history::History;
@@ -198,7 +199,8 @@ impl Facts {
             // The primary runs, so it can send the lost events again.
             if replica.applier_error.as_ref().is_some_and(ThreadError::concerns_relay_log) {
                 defect.advice =
-                    format!("run 'STOP REPLICA; RESET REPLICA; START REPLICA' on {}", self.node);
+                    format!("run 'STOP REPLICA; RESET REPLICA; START REPLICA' on {}", self.node)
+                        .into();
             }
             return Some(ReplicationProblem::outdated(defect));
         }
@@ -235,10 +237,14 @@ impl Facts {
         let Some(error) = error else {
             return Defect::new(TEXT, format!("run 'START REPLICA' on {}", self.node));
         };
-        let advice = format!(
-            "fix the error in 'SHOW REPLICA STATUS' on {} and run 'START REPLICA', or see 'crm help repair reseed'",
+        let repair = format!(
+            "fix the error in 'SHOW REPLICA STATUS' on {} and run 'START REPLICA'",
             self.node
         );
+        let advice = [
+            Step::manual(repair),
+            Step::inspect("crm help repair reseed", "explains the alternative"),
+        ];
         Defect::new(format!("{TEXT}: {error}"), advice)
     }
 
@@ -275,24 +281,33 @@ impl Facts {
     }
 
     /// The advice for a server that may lack transactions which the server on `node` has.
-    pub(super) fn advice_to_recover_or_accept_loss(&self, node: &str) -> String {
+    pub(super) fn advice_to_recover_or_accept_loss(&self, node: &str) -> Advice {
+        let accept = format!("crm_attribute -n {} -v {}", self.property, self.node);
+
         if node == self.node {
-            return format!(
-                "its data is older than when it was the primary, so let a replica with the newer data run. To \
-                 continue with the older data instead, as after a restore, run 'crm_attribute -n {} -v {node}'",
-                self.property
-            );
+            return Advice::from([
+                Step::manual(
+                    "its data is older than when it was the primary, so let a replica with the newer data run",
+                ),
+                Step::destructive(
+                    accept,
+                    "only if you want the older data instead, as after a restore",
+                ),
+            ]);
         }
 
-        format!(
-            "bring the server on {node} back; 'crm why {node}' shows the state of that node. Only if it is lost \
-             permanently, accept the loss: 'crm_attribute -n {} -v {}'",
-            self.property, self.node
-        )
+        Advice::from([
+            Step::manual(format!("bring the server on {node} back")),
+            Step::inspect(format!("crm why {node}"), "shows the state of that node"),
+            Step::destructive(accept, "only if it is lost permanently").which("accepts the loss"),
+        ])
     }
 }
 
 /// The advice for a replica that depends on a primary which was demoted and stopped.
-pub(super) fn advice_to_restart(node: &str) -> String {
-    format!("let the server on {node} run again, for example with 'crm node online {node}'")
+pub(super) fn advice_to_restart(node: &str) -> Advice {
+    Advice::from([
+        Step::manual(format!("let the server on {node} run again")),
+        Step::repair(format!("crm node online {node}")).provided("it is in standby"),
+    ])
 }

@@ -78,7 +78,7 @@ fn a_name_that_does_not_resolve_needs_a_repair() {
     (scene.replica().connected, scene.replica().receiver_errno) = (false, 2005);
 
     let problem = scene.check("a:1-5", Some("a:1-5")).problem.unwrap();
-    assert!(problem.advice.starts_with("make the name n1 resolve on n2"), "{problem}");
+    assert!(problem.advice.to_string().starts_with("make the name n1 resolve on n2"), "{problem}");
 }
 
 #[test]
@@ -87,7 +87,13 @@ fn a_replica_that_never_connected_is_not_promoted() {
     scene.replica().connected = false;
     assert!(scene.check("", Some("")).obstacle.is_some());
     let problem = scene.check("", None).problem.unwrap();
-    assert!(problem.advice.ends_with("'crm_attribute -n db-primary -v n2'"), "{problem}");
+    assert!(
+        problem
+            .advice
+            .to_string()
+            .ends_with("'crm_attribute -n db-primary -v n2' accepts the loss"),
+        "{problem}"
+    );
     scene.0.primary = Primary::read("n2");
     assert_eq!(scene.check("", Some("a:1-5")), Verdict::default());
 }
@@ -289,7 +295,7 @@ fn unapplied_transactions_prevent_even_a_chosen_promotion() {
         let Defect { text: reason, advice } = verdict.obstacle.unwrap();
         assert!(reason.contains("transactions: 65."));
         assert!(reason.ends_with("error 1062 (duplicate key) after GTID a:1-5"), "{reason}");
-        assert!(!advice.contains("crm_attribute") && !verdict.is_outdated);
+        assert!(!advice.to_string().contains("crm_attribute") && !verdict.is_outdated);
         scene.replica().applying = true;
         assert!(scene.check("a:1-69", None).obstacle.is_some(), "{record}");
         assert_eq!(scene.check("a:1-70", None).obstacle, None, "{record}");
@@ -392,7 +398,7 @@ fn a_replica_is_not_promoted_after_a_reset_of_the_primarys_log() {
     let verdict = scene.check("a:1-20", Some("a:1-20"));
     assert!(verdict.obstacle.unwrap().to_string().contains("was reset"));
     assert_eq!(verdict.remedy, Some(Remedy::ReseedOnRequest));
-    assert!(scene.check("a:1-20", None).obstacle.unwrap().to_string().contains("accept the loss"));
+    assert!(scene.check("a:1-20", None).obstacle.unwrap().to_string().contains("accepts the loss"));
 
     scene.0.primary = Primary::read("n1 demoted a a:1-20");
     assert!(
@@ -412,7 +418,7 @@ fn a_replica_is_not_promoted_after_a_reset_of_the_primarys_log() {
 fn the_first_command_of_the_advice_is_the_next_step_and_loses_nothing() {
     let command = |mut scene: Scene, published, change: fn(&mut Replica)| {
         change(scene.replica());
-        let advice = scene.check("a:1-5", published).problem.unwrap().advice;
+        let advice = scene.check("a:1-5", published).problem.unwrap().advice.to_string();
         advice.split('\'').nth(1).map(String::from)
     };
     let with_primary = |change| command(Scene::in_sync(), Some("a:1-5"), change);

@@ -18,6 +18,7 @@
 //! The [parent module](super) has the other terms.
 
 use crm_scalar::gtid::Surplus;
+use crm_scalar::step::{Advice, Step};
 
 use super::defects::{ReplicationProblem, advice_to_restart};
 use super::facts::Facts;
@@ -31,7 +32,12 @@ const ORDINARY_LAG: u64 = 10;
 /// The receiver's errors, in MariaDB and MySQL, when the primary's binary log lacks what the replica asks for.
 const LOG_UNUSABLE: [u32; 2] = [1236, 13114];
 /// The advice for a replica that needs a reseed. The monitor replaces it with the command, if that command can run.
-const NEEDS_COPY: &str = "it needs a copy from a running primary; see 'crm help repair reseed'";
+fn needs_copy() -> Advice {
+    Advice::from([
+        Step::remark("it needs a copy from a running primary"),
+        Step::inspect("crm help repair reseed", "explains how to make one"),
+    ])
+}
 
 /// When an instance is judged, which decides how strict the verdict is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,19 +153,19 @@ impl Facts {
         }
 
         if let Some(reason) = self.divergence() {
-            let refusal = self.refusal(Defect::new(reason, NEEDS_COPY));
+            let refusal = self.refusal(Defect::new(reason, needs_copy()));
             return Some(Verdict { is_outdated: true, remedy: Some(Remedy::Reseed), ..refusal });
         }
 
         if self.has_data_of_unknown_origin() {
             let reason = "this server has tables, but no position from which it could continue the primary's history";
-            let refusal = self.refusal(Defect::new(reason, NEEDS_COPY));
+            let refusal = self.refusal(Defect::new(reason, needs_copy()));
             return Some(Verdict { remedy: Some(Remedy::Reseed), ..refusal });
         }
 
         if let Some(node) = self.node_with_tables_absent_here() {
             let reason = format!("this server is empty, and has not received the tables of {node}");
-            let refusal = self.refusal(Defect::new(reason, NEEDS_COPY));
+            let refusal = self.refusal(Defect::new(reason, needs_copy()));
             let can_reseed = self.primary.as_ref().is_some_and(Primary::is_active);
             return Some(Verdict { remedy: can_reseed.then_some(Remedy::Reseed), ..refusal });
         }
@@ -175,7 +181,7 @@ impl Facts {
         if primary.mode == Mode::Demoted {
             self.refusal(Defect::new(reason, advice_to_restart(node)))
         } else if self.is_online(node) {
-            let refusal = self.refusal(Defect::new(reason, NEEDS_COPY));
+            let refusal = self.refusal(Defect::new(reason, needs_copy()));
             Verdict { remedy: Some(Remedy::ReseedOnRequest), ..refusal }
         } else {
             self.refusal(Defect::new(reason, self.advice_to_recover_or_accept_loss(node)))

@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crm_scalar::condition::{Condition, PEER_UNREACHABLE, SEMI_SYNC_OFF, Severity};
+use crm_scalar::step::Step;
 
 use super::{Committed, DISK_FULL, PROMOTED, Replication, Urgency};
 use crate::attribute;
@@ -130,7 +131,10 @@ impl Replication<'_> {
                 Ok(Some(warning(SEMI_SYNC_OFF, text, advice)))
             }
             Ok(SemiSyncState::Suspended) => {
-                let advice = "see 'crm status' for the state of the replicas; it resumes when one has caught up";
+                let advice = Step::inspect(
+                    "crm status",
+                    "shows the state of the replicas; it resumes when one has caught up",
+                );
                 Ok(Some(warning(PEER_UNREACHABLE, SUSPENDED.into(), advice)))
             }
             Err(Failure { code: WARNING_ONLY, reason }) => {

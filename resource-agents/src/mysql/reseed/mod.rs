@@ -31,6 +31,7 @@ use std::fmt::Display;
 use std::{fs, io};
 
 use crm_scalar::condition::{Condition, Severity};
+use crm_scalar::step::{Advice, Step};
 
 use super::database::Database;
 pub use super::errant::ERRANT_TRANSACTIONS;
@@ -302,18 +303,22 @@ impl Reseed<'_> {
     }
 
     /// The advice for a replica that needs a copy.
-    pub fn advice(self) -> String {
-        let command =
-            format!("run 'crm repair reseed {} {}'", self.context.resource(), self.context.node());
+    pub fn advice(self) -> Advice {
+        let resource = self.context.resource();
+        let reseed = Step::destructive(
+            format!("crm repair reseed {resource} {}", self.context.node()),
+            "make sure that the primary has the data that you want",
+        );
 
         match self.state() {
             // The reason is left out: it is the output of another program, which may quote data.
-            Some(State::Failed(_)) => format!(
-                "{command}. The last attempt has failed; see the node attribute {} and /var/log/crm/mysql.log on both nodes",
-                State::attribute(self.context.resource())
-            ),
-            _ => format!("{command}, which keeps the old files"),
+            Some(State::Failed(_)) => reseed.with_warning(format!(
+                "the last attempt has failed; see the node attribute {} and /var/log/crm/mysql.log on both nodes",
+                State::attribute(resource)
+            )),
+            _ => reseed.which("copies it, and keeps the old files"),
         }
+        .into()
     }
 
     /// The reminder of old files, which may hold the only copy of some rows.

@@ -6,7 +6,7 @@
 //! A majority of the node list, `two_node` and `wait_for_all` need nothing else. `auto_tie_breaker`,
 //! `last_man_standing`, `allow_downscale`, a quorum device and a change of the node list alter whose votes count. The
 //! voters and their rules are then an [`Electorate`]. Each node keeps the electorates that may be in force in its
-//! [`Register`], and overrides the plain count by adding one of four large weights to its ballot.
+//! [`Register`], and overrides the plain count by adding large weights to its ballot; see [`Register::ballot`].
 
 mod electorate;
 mod register;

@@ -1,8 +1,8 @@
 //! The vote of a quorum device, which gives it to one partition at a time.
 //!
 //! The device's client passes a [`Claim`] to the register, and members send each other theirs. A claim names the nodes
-//! that have the vote together. It counts for any view that contains all of them. Concurrent views have no node in
-//! common, so only one of them qualifies.
+//! that have the vote together. Once it is firm, it counts for any view that contains all of them. Concurrent
+//! views have no node in common, so only one of them qualifies.
 //! If a claim changes the verdict on the installed view, the ring is formed again with the same members.
 //!
 //! After a failure, survivors whose claim is still valid keep their old view until the device has decided, because no
@@ -83,7 +83,7 @@ impl Partition {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Device {
     mine: Option<Claim>,
-    /// This node's ballot for the installed view counted on the device.
+    /// This node's latest ballot has carried a claim.
     relied_on_device: bool,
     /// The time of the register's latest tick or view.
     now: Time,
@@ -121,8 +121,10 @@ impl Register {
         claim.firm && covers_view && self.may_act_with_so_few(members)
     }
 
-    /// Less than half of the votes act with the device only once this node has heard all others. A node that it has
-    /// never heard may be outdated and ignore the device, and a majority of such nodes would act too.
+    /// A group with less than half of the expected votes may use this node's claim only once this node has had a
+    /// statement from every other listed node.
+    ///
+    /// A node that it has never heard may be outdated and ignore the device, and a majority of such nodes would act too.
     fn may_act_with_so_few(&self, members: &BTreeSet<NodeId>) -> bool {
         let is_known = |node: &NodeId| *node == self.me || self.others.contains_key(node);
         let has_half = 2 * self.votes_of(members) >= self.config.expected_votes;
@@ -196,6 +198,9 @@ impl Register {
         let Some(device) = self.options.device else { return false };
         let mine = self.device.mine.as_ref().map(|claim| &claim.members);
         let theirs = self.peer_claims(members).map(|claim| &claim.members);
+
+        // A vote needs a claim whose nodes are all present. Waiting needs the reverse: a claim, firm or not, that names
+        // all present nodes.
         now.since(since) < device.patience
             && self.wins_all(members, true)
             && mine.into_iter().chain(theirs).any(|had| members.is_subset(had))

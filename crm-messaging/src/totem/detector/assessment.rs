@@ -102,7 +102,8 @@ impl Detector {
         let is_ring_running = is_ring_intact && local.operational;
         let may_have_quorum = local.quorate || missed_ring.is_some();
 
-        // Case 1. Survivors that are all linked first give restarting members the time to return.
+        // Case 1 applies at once if some survivors have lost contact with each other. After an ordinary crash they are all
+        // linked, and use case 2 or 3, which can include a restarted member, until the wait for restarts is over.
         let may_choose_now = local.is_restart_wait_over || !are_all_linked;
         if may_have_quorum && !is_ring_running && may_choose_now {
             let topology = self.topology_among(survivors, &links);
@@ -257,6 +258,7 @@ impl Detector {
             .collect()
     }
 
+    /// More than half of the roster's votes. Unlike quorum, this ignores `two_node`, tie-breakers and the device.
     fn is_majority(&self, nodes: NodeSet) -> bool {
         let others = self.roster.all() - nodes;
         nodes.votes(&self.votes) > others.votes(&self.votes)

@@ -112,7 +112,12 @@ pub fn total_impact<'a>(outages: impl IntoIterator<Item = &'a Outage>) -> Option
 
     Some(match by_service.values().map(Vec::len).max()? {
         1 => effects(&sums),
-        count => format!("{}, in {count} outages", effects(&sums)),
+        count => {
+            let worst = sums.first()?;
+            let own = &by_service[&(worst.kind, worst.service.as_str())];
+            let last = own.iter().max_by_key(|outage| outage.began.earliest_ms)?;
+            format!("{}, in {count} outages (the last: {})", effects(&sums), length(last))
+        }
     })
 }
 

@@ -51,9 +51,9 @@ pub struct Alarm {
     occurrences: Vec<i64>,
     #[serde(default)]
     last_message: Option<i64>,
-    /// The services that any of its messages has concerned.
+    /// When a message has last reported a failure or an outage, by the services that it concerned.
     #[serde(default)]
-    told_services: BTreeSet<String>,
+    told_outages: BTreeMap<String, i64>,
     /// The resources whose failed operations have been reported, and have not been cleaned up.
     #[serde(default)]
     told_operations: BTreeSet<String>,
@@ -72,7 +72,10 @@ struct Episode {
     proofs: BTreeSet<Proof>,
     /// Since when each fact has been true.
     facts: Vec<(Fact, i64)>,
+    /// The facts of the last message.
     told: BTreeSet<Fact>,
+    /// The findings of all messages.
+    ever_told: BTreeSet<Fact>,
     /// The ID of the latest failure.
     failure: Option<String>,
     is_failure_untold: bool,
@@ -88,7 +91,7 @@ impl Alarm {
             episode: Episode::default(),
             occurrences: Vec::new(),
             last_message: None,
-            told_services: BTreeSet::new(),
+            told_outages: BTreeMap::new(),
             told_operations: BTreeSet::new(),
         }
     }
@@ -112,9 +115,12 @@ impl Alarm {
     pub fn has_covered(&self, failure: &Failure) -> bool {
         let is_own_node =
             matches!(&self.subject, Subject::Node(node) if failure.nodes.contains(node));
-        let is_own_outage = self.told_services.iter().any(|name| failure.interrupts(name));
+        let about_node = self.last_message.filter(|_| is_own_node);
+
+        let own_outages = self.told_outages.iter().filter(|(name, _)| failure.interrupts(name));
+        let mut messages = own_outages.map(|(_, sent)| *sent).chain(about_node);
         let begun_by = failure.interrupted_by.unwrap_or(failure.began);
-        self.last_message.is_some_and(|sent| begun_by < sent) && (is_own_node || is_own_outage)
+        messages.any(|sent| begun_by < sent)
     }
 
     /// Takes a new failure.
@@ -204,6 +210,7 @@ impl Alarm {
     /// Corrects the times that lie in the future, because the clock was set back or another node's clock is ahead.
     pub fn heed_clock(&mut self, now: i64) {
         self.last_message.take_if(|sent| *sent > now);
+        self.told_outages.retain(|_, sent| *sent <= now);
 
         let facts = self.episode.facts.iter_mut().map(|(_, since)| since);
         facts.chain(&mut self.occurrences).for_each(|time| *time = now.min(*time));
@@ -369,8 +376,13 @@ impl Alarm {
             let Some(hold_s) = hold_s.filter(|_| !self.episode.told.contains(fact)) else {
                 continue;
             };
-            let is_outage = matches!(fact, Fact::Down(_) | Fact::UpAgain(_));
-            is_due |= timer.has_lasted(since, hold_s) && (is_outage || self.has_paused(timer));
+            let is_unlimited = match fact {
+                Fact::Down(_) | Fact::UpAgain(_) => true,
+                // Another kind of fault is no repetition.
+                Fact::Finding(..) => !self.episode.ever_told.contains(fact),
+                _ => false,
+            };
+            is_due |= timer.has_lasted(since, hold_s) && (is_unlimited || self.has_paused(timer));
         }
         is_due
     }
@@ -422,9 +434,18 @@ impl Alarm {
         }
     }
 
+    /// Whether the next message adds a new finding to an open alarm, and is not about a further occurrence.
+    fn reports_other_fault(&self) -> bool {
+        let Episode { told, ever_told, is_failure_untold, .. } = &self.episode;
+        let has_new_finding =
+            told.difference(ever_told).any(|fact| matches!(fact, Fact::Finding(..)));
+        self.is_open() && has_new_finding && !is_failure_untold
+    }
+
     fn send(&mut self, label: Label, text: Text, cause: &Cause, view: &View) -> Message {
         let has_outage =
             !cause.down.is_empty() || self.failure(view).is_some_and(Failure::has_outage);
+        let is_other_fault = self.reports_other_fault();
         let episode = &mut self.episode;
         let present_kind = match () {
             () if episode.failure.is_some() || !cause.is_active() => Kind::Incident,
@@ -435,15 +456,22 @@ impl Alarm {
         let is_raised = |kind: &Kind| *kind == Kind::Protection && has_outage && label.is_open();
         let kind = episode.kind.filter(|kind| !is_raised(kind)).unwrap_or(present_kind);
         episode.kind = Some(kind);
+
+        if episode.is_failure_untold || !cause.down.is_empty() {
+            self.told_outages =
+                episode.services.iter().map(|name| (name.clone(), view.now)).collect();
+        }
         episode.is_failure_untold = false;
         episode.deadline = None;
+        let findings = episode.told.iter().filter(|fact| matches!(fact, Fact::Finding(..)));
+        episode.ever_told.extend(findings.cloned());
 
         self.last_message = Some(view.now);
-        self.told_services.clone_from(&episode.services);
+
         self.told_operations.extend(failed_resources(cause).cloned());
 
         let count = self.occurrences.len();
-        let is_counted = episode.is_repeating && label.is_open() && count > 1;
+        let is_counted = episode.is_repeating && label.is_open() && count > 1 && !is_other_fault;
         let Text { subject, body } = if is_counted { text.repeated(count) } else { text };
         Message::new(kind, &self.subject.to_string(), label, &subject, &body)
     }

@@ -292,7 +292,11 @@ fn an_open_warning_hides_no_repaired_outage() {
     let [_, (100, first), (110, _), (_, end)] = &messages[..] else { panic!("{messages:?}") };
     assert_eq!(first.subject, "PROBLEM: web failed on n1; web was down for 2.0s");
     assert_eq!(first.kind, Kind::Incident);
-    assert!(end.body.contains("Impact: web was down for 4.0s, in 2 outages\n"), "{}", end.body);
+    assert!(
+        end.body.contains("Impact: web was down for 4.0s, in 2 outages (the last: 2.0s)\n"),
+        "{}",
+        end.body
+    );
 }
 
 #[test]

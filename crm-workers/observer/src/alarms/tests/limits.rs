@@ -106,8 +106,10 @@ fn later_crashes_do_not_postpone_the_first_message() {
 
     assert_eq!(
         play(&phases),
-        ["10 service/web WARNING: web failed on n1; web was down for 12.0s, in 6 outages \
-          (6 times within 30 minutes)"]
+        [
+            "10 service/web WARNING: web failed on n1; web was down for 12.0s, in 6 outages (the last: 2.0s) \
+          (6 times within 30 minutes)"
+        ]
     );
 }
 
@@ -181,4 +183,23 @@ fn a_new_outage_of_a_repeating_alarm_is_reported_after_twenty_seconds() {
         play(&phases)[3..],
         ["65 service/web PROBLEM: web is down: web failed on n1 (4 times within 30 minutes)"]
     );
+}
+
+#[test]
+fn the_limit_on_repetitions_does_not_delay_another_fault() {
+    let crashes = [crash(0), crash(2), crash(4)];
+    let phases = [(60, repaired(&crashes)), (100, repaired(&crashes).not_ready("web"))];
+
+    let messages = run(&phases);
+    let [(10, _), (90, update)] = &messages[..] else { panic!("{messages:?}") };
+    assert_eq!(update.subject, "WARNING: n2 is not ready for web");
+}
+
+#[test]
+fn a_warning_does_not_cover_an_outage_that_was_not_noticed_yet() {
+    let exposed = || healthy().not_ready("web");
+
+    let messages = play(&[(40, exposed()), (100, exposed().after(&[crash(25)]))]);
+    assert_eq!(messages.len(), 2, "{messages:?}");
+    assert!(messages[1].contains("web was down for 2.0s"), "{messages:?}");
 }

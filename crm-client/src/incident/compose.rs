@@ -186,7 +186,7 @@ impl<'a> Parts<'_, 'a> {
         let told = self.with_context(found.iter().filter_map(|it| it.recovered_by));
         let outages: Vec<_> = found.iter().map(|found| found.outage.clone()).collect();
         let nodes = self.nodes();
-        let steps = steps::steps(log, &told, self.verdict, &nodes);
+        let steps = steps::steps(log, self.catalog, &told, self.verdict, &nodes);
         let loss = self.verdict.filter(|verdict| !verdict.lost.is_empty());
         let began_ms = loss.map_or(log.facts[root].time, |verdict| verdict.time);
         let began_ms = steps.first().map_or(began_ms, |it| it.time_ms.min(began_ms));

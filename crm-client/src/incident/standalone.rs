@@ -30,9 +30,14 @@ pub fn incidents(
 
     for origin in outages.keys() {
         let Origin::Event(sign) = *origin else { continue };
-        let incident = match log.facts[sign].kind.as_str() {
+        let fact = &log.facts[sign];
+        let incident = match fact.kind.as_str() {
             "service" | "record" => of_state(log, catalog, sign, None, outages_of(origin)),
-            _ if log.facts[sign].is(Code::Lapse) => of_lapse(&log.facts[sign], outages_of(origin)),
+            _ if fact.is(Code::Lapse) => {
+                let reason = format!("it briefly failed its check: {}", fact.reason);
+                minor(fact, reason, outages_of(origin))
+            }
+            _ if fact.is(Code::Condition) => minor(fact, fact.reason.clone(), outages_of(origin)),
             _ => of_outages(log, sign, outages_of(origin)),
         };
         all.insert(*origin, incident);
@@ -109,15 +114,13 @@ fn of_state(
     incident
 }
 
-fn of_lapse(lapse: &Event, outages: Vec<Outage>) -> Incident {
-    let cause = Cause::Condition {
-        node: lapse.node.clone(),
-        resource: lapse.resource.clone(),
-        reason: format!("it briefly failed its check: {}", lapse.reason),
-    };
-    let began_ms = outages.first().map_or(lapse.time_ms, |outage| outage.began.earliest_ms);
+/// The incident of a short disturbance, to which the cluster has not reacted.
+fn minor(report: &Event, reason: String, outages: Vec<Outage>) -> Incident {
+    let cause =
+        Cause::Condition { node: report.node.clone(), resource: report.resource.clone(), reason };
+    let began_ms = outages.first().map_or(report.time_ms, |outage| outage.began.earliest_ms);
 
-    Incident { class: Class::Minor, ..failure(compose::id(lapse), cause, began_ms, outages) }
+    Incident { class: Class::Minor, ..failure(compose::id(report), cause, began_ms, outages) }
 }
 
 fn of_outages(log: &Log<'_>, sign: usize, outages: Vec<Outage>) -> Incident {

@@ -6,6 +6,7 @@ use crm_api::event::Code;
 
 use super::log::{Fact, Log};
 use super::loss::Verdict;
+use super::services::Catalog;
 use super::types::Step;
 use super::words::{outcome, some};
 
@@ -53,6 +54,7 @@ impl<'a> Draft<'a> {
 /// The steps for the events of an incident. `nodes` are those that have failed in it.
 pub fn steps(
     log: &Log<'_>,
+    catalog: &Catalog,
     events: &[usize],
     verdict: Option<&Verdict<'_>>,
     nodes: &BTreeSet<&str>,
@@ -78,7 +80,11 @@ pub fn steps(
                 && it.names.len() < 64
                 && draft.names.iter().any(|name| it.names.contains(name))
                 && log.facts[it.at].causes != fact.causes;
-            (fact.failed && draft.names.is_empty()) || (is_close && is_parallel && !is_repeated)
+            // A step has the time of its last operation, which a slow fence device must not delay for a service.
+            let is_of_service = |fact: &Fact<'_>| catalog.part_of(&fact.resource).is_some();
+            let is_alike = is_of_service(fact) == is_of_service(&log.facts[it.at]);
+            (fact.failed && draft.names.is_empty())
+                || (is_close && is_parallel && is_alike && !is_repeated)
         });
         if let Some(earlier) = earlier.map(|it| &mut drafts[it]) {
             earlier.names.append(&mut draft.names);

@@ -259,7 +259,8 @@ impl<'a> Interruption<'_, 'a> {
         Some(Gap::new(self.service, kind, span, sign))
     }
 
-    /// Until when the service was certainly down. A node takes some time to notice that it answers.
+    /// Until when the service was certainly down. It may answer some time before a check notices that, or before its start
+    /// returns: that of a systemd unit waits to see whether the unit stays up.
     fn certain_end(&self, (from, until): Span) -> u64 {
         if until == OPEN || !self.has_recovered() {
             return until;
@@ -267,7 +268,9 @@ impl<'a> Interruption<'_, 'a> {
 
         let earliest = until.saturating_sub(CONDITION_LAG_MS);
         let last_start = self.activations((earliest.max(from), until)).next_back();
-        last_start.map_or(earliest, |at| self.signs.log.facts[at].time.saturating_sub(LATENCY_MS))
+        let Some(start) = last_start.map(|at| &self.signs.log.facts[at]) else { return earliest };
+
+        start.time.saturating_sub(start.duration.clamp(LATENCY_MS, CONDITION_LAG_MS))
     }
 
     /// Adds where the service was before and after a gap, and what the cluster did in it.

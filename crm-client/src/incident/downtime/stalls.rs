@@ -22,6 +22,9 @@ const RECONNECTION_MS: u64 = 5000;
 /// How long the primary's monitor may take to suspend the waiting.
 const SUSPENSION_MS: u64 = 60_000;
 
+/// How long commits wait if only the connection breaks, with the usual monitor and `semi_sync_timeout`.
+const DETECTION_MS: u64 = 20_000;
+
 /// The loss of a replica.
 struct Loss {
     sign: usize,
@@ -109,9 +112,40 @@ impl<'r, 'a> Replication<'r, 'a> {
                 active.remove(node);
             } else if is_operation && fact.action == "start" && !fact.failed {
                 active.insert(node);
+            } else if active.iter().any(|replica| *replica != node) {
+                found.extend(self.disconnection(at, &found));
             }
         }
         found
+    }
+
+    /// The primary reports a suspension although its replica runs, as when the replication was stopped or is cut off.
+    fn disconnection(&self, at: usize, known: &[Gap<'a>]) -> Option<Gap<'a>> {
+        let report = &self.log.facts[at];
+        let is_suspension = report.is(Code::Condition) && report.action == PEER_UNREACHABLE;
+        if !is_suspension || !self.is_own(&report.resource) {
+            return None;
+        }
+
+        // A new primary does not wait, and neither does one whose replica is started or stopped.
+        let (from, until) = (report.time.saturating_sub(DETECTION_MS), report.latest());
+        let is_steady = |stay: &&Stay<'_>| stay.span.0 <= from && until < stay.span.1;
+        let primary = *self.primaries.iter().find(is_steady)?.nodes.first()?;
+
+        let first = self.log.facts.partition_point(|fact| fact.time < from);
+        let mut nearby =
+            self.log.facts[first..].iter().take_while(|fact| fact.time < until + RECONNECTION_MS);
+        let is_operated = nearby.any(|fact| {
+            fact.is(Code::Result) && fact.action != "monitor" && self.is_own(&fact.resource)
+        });
+        let is_known = known.last().is_some_and(|gap| gap.possible.1 >= from);
+        if primary != report.subject() || is_operated || is_known {
+            return None;
+        }
+
+        let service = self.catalog.service_at(self.part, report.time);
+        let gap = Gap::new(service, OutageKind::WritesBlocked, (from, until), at);
+        Some(Gap { from: BTreeSet::from([primary]), ..gap })
     }
 
     fn loss(&self, at: usize) -> Option<Loss> {

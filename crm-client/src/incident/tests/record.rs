@@ -387,3 +387,36 @@ fn the_record_of_a_paused_side_does_not_count() {
 
     assert_eq!(story.periods("vm"), ["0 Up n1", "79 Down", "101 Up n2"]);
 }
+
+#[test]
+fn a_service_may_answer_before_its_start_returns() {
+    let mut story = Story::recorded();
+    let failure = story.fail(60_000, "monitor", "vm", "n1", 0);
+    story.record(60_000, "n1", "vm", "down", "");
+    let plan = story.plan(60_010, &[failure]);
+    story.op(62_200, "start", "vm", "n1", plan).duration_ms = 2100;
+    story.record(62_200, "n1", "vm", "up", "n1");
+
+    let [(OutageKind::Down, at_least_ms, _)] = story.bounds("vm")[..] else { panic!() };
+    assert_eq!(at_least_ms, 100);
+}
+
+#[test]
+fn a_standby_just_after_the_return_of_a_node_is_no_part_of_its_failure() {
+    let mut story = Story::recorded();
+    let loss = story.by("n1 n2").lose(60_000, "n3");
+    let join = story.by(ALL).add(90_000, Code::Joined, "n3", &[loss]).id;
+    let standby = story.add(90_100, Code::Attribute, "n1", &[]);
+    standby.action = "standby".into();
+    let standby = standby.id;
+
+    let plan = story.plan(90_200, &[join, standby]);
+    story.op(90_400, "stop", "vm", "n1", plan);
+    story.record(90_400, "n1", "vm", "down", "");
+    story.op(91_400, "start", "vm", "n2", plan);
+    story.record(91_400, "n1", "vm", "up", "n2");
+
+    let incidents = story.analyze().incidents;
+    let with_outage = incidents.iter().filter(|incident| !incident.outages.is_empty());
+    assert_eq!(Vec::from_iter(with_outage.map(|incident| incident.class)), [Class::Planned]);
+}

@@ -92,7 +92,8 @@ fn a_primary_with_another_replica_or_a_suspension_does_not_wait() {
     for mut story in [Story::new(), suspended, suspended_before_history] {
         let loss = story.lose_replica();
         story.fence(63_000, "n2", loss);
-        assert_eq!(story.impact_on_database(), "no interruption of a service was recorded");
+        let failure = story.analyze_semi_synchronous().incidents.pop().unwrap();
+        assert_eq!(failure.impact, "no interruption of a service was recorded");
     }
 }
 
@@ -105,4 +106,20 @@ fn a_stall_whose_bound_is_still_to_come_has_not_ended() {
         story.impact_on_database(),
         "writes to db-clone may be blocked, for up to 20.7s so far"
     );
+}
+
+#[test]
+fn writes_may_be_blocked_before_a_suspension_whose_replica_still_runs() {
+    let mut story = Story::with_one_replica();
+    story.report_suspension(60_000, Code::Condition);
+    assert_eq!(
+        story.impact_on_database(),
+        "writes to db-clone may have been blocked for up to 20.0s"
+    );
+
+    let mut planned = Story::with_one_replica();
+    planned.report_suspension(60_000, Code::Condition);
+    planned.op(61_000, "stop", "db", "n2", 0);
+    let incidents = planned.analyze_semi_synchronous().incidents;
+    assert!(incidents.iter().all(|incident| incident.outages.is_empty()));
 }

@@ -191,7 +191,11 @@ impl<'a> Tracer<'_, 'a> {
                 inherited.unwrap_or_else(|| self.begin(at, Kind::Request))
             }
             Code::QuorumLost | Code::QuorumGained | Code::Attribute => {
-                let kind = if fact.failed { Kind::Failure } else { Kind::Routine };
+                let kind = match () {
+                    () if fact.failed => Kind::Failure,
+                    () if code == Code::Attribute && fact.action == "standby" => Kind::Request,
+                    () => Kind::Routine,
+                };
                 // A view in which some nodes join and others are lost costs quorum through the loss.
                 let causes = self.log.causes(at).filter_map(|cause| self.threads.of_event(cause));
                 causes

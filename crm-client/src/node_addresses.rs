@@ -37,8 +37,7 @@ pub(crate) fn newly_managed(
         let text =
             format!("{id} manages {address}, which is the address of {node} in cluster.conf");
         Some(Message::warning(text).help(format!(
-            "once it is committed, stopping, changing or deleting {id} removes that address, and {node} may then be \
-             fenced"
+            "stopping, changing or deleting {id} would remove that address, and {node} could then be fenced"
         )))
     };
     new.into_iter().filter_map(warning).collect()

@@ -38,7 +38,7 @@ impl Observer for Terminal<'_> {
             },
             Question::Rebase => !self.interactive || ask(),
             // Scripts only get the warning.
-            Question::ManageNodeAddress | Question::AcceptOutage => !self.attended || ask(),
+            Question::AcceptOutage => !self.attended || ask(),
             _ => ask(),
         };
         if let (Question::Fence(node), true) = (question, answer) {
@@ -148,7 +148,10 @@ pub fn advise(session: &Session, error: Error) -> Failure {
         Error::Declined(Question::Rebase) => {
             return "not committed; your changes are still here".into();
         }
-        Error::Declined(Question::ManageNodeAddress) => return "not committed".into(),
+        Error::Declined(Question::ManageNodeAddress) => {
+            let help = "choose an address that no node has; 'crm -F' commits this one anyway";
+            return Message::error("not committed").help(help).into();
+        }
         _ => return error.into(),
     };
     error.to_message().help(format!("a commit is applied completely or not at all{next}")).into()

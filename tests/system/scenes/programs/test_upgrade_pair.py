@@ -1,5 +1,6 @@
 """A package upgrade of a pair from the last release, while a client writes to its replicated database."""
 
+import json
 from itertools import pairwise
 
 from lab import GAP, OLD, Crm, Host, Lab, Package
@@ -74,3 +75,29 @@ def test_a_mixed_pair_fails_over_in_both_directions(hosts: Lab) -> None:
     new.crash(lasting=True)
     old.wait_for("mariadb -Ne 'SELECT @@read_only' | grep -x 0")
     writer.wait_until_served()
+
+
+def test_the_outages_of_the_last_release_are_carried_over(hosts: Lab) -> None:
+    LastRelease(hosts).form()
+    first, second = hosts.hosts
+    first.run("crm -w configure primitive nginx systemd:nginx op monitor interval=2s meta resource-stickiness=100")
+    first.run(f"crm -w resource move nginx {second.name} || true; crm resource clear nginx")
+
+    second.crash()
+    first.wait_for("systemctl is-active nginx")
+    second.wait_for_boot()
+    first.wait_for("crm cluster health")
+
+    def failover() -> tuple[str, int, int]:
+        incident = json.loads(first.run("crm --json incident nginx"))
+        [outage] = incident["outages"]
+        return incident["id"], outage["at_least_ms"], outage["at_most_ms"]
+
+    name, least, most = failover()
+    upgrade(second)
+    upgrade(first)
+    name_after, least_after, most_after = failover()
+
+    assert name_after == name
+    assert least_after <= most and least <= most_after
+    assert most_after < most + 2000

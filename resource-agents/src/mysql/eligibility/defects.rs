@@ -198,9 +198,11 @@ impl Facts {
             let mut defect = self.stopped_thread(self.applier_error());
             // The primary runs, so it can send the lost events again.
             if replica.applier_error.as_ref().is_some_and(ThreadError::concerns_relay_log) {
-                defect.advice =
-                    format!("run 'STOP REPLICA; RESET REPLICA; START REPLICA' on {}", self.node)
-                        .into();
+                defect.advice = format!(
+                    "run 'STOP REPLICA; RESET REPLICA; START REPLICA' in the database on {}",
+                    self.node
+                )
+                .into();
             }
             return Some(ReplicationProblem::outdated(defect));
         }
@@ -235,7 +237,10 @@ impl Facts {
         const TEXT: &str = "replication has stopped";
 
         let Some(error) = error else {
-            return Defect::new(TEXT, format!("run 'START REPLICA' on {}", self.node));
+            return Defect::new(
+                TEXT,
+                format!("run 'START REPLICA' in the database on {}", self.node),
+            );
         };
         let repair = format!(
             "fix the error in 'SHOW REPLICA STATUS' on {} and run 'START REPLICA'",

@@ -127,19 +127,23 @@ impl<'r, 'a> Replication<'r, 'a> {
             return None;
         }
 
-        // A new primary does not wait, and neither does one whose replica is started or stopped.
-        let (from, until) = (report.time.saturating_sub(DETECTION_MS), report.latest());
-        let is_steady = |stay: &&Stay<'_>| stay.span.0 <= from && until < stay.span.1;
-        let primary = *self.primaries.iter().find(is_steady)?.nodes.first()?;
+        let until = report.latest();
+        let stay =
+            self.primaries.iter().find(|stay| (stay.span.0..stay.span.1).contains(&until))?;
+        let primary = *stay.nodes.first().filter(|node| **node == report.subject())?;
 
-        let first = self.log.facts.partition_point(|fact| fact.time < from);
-        let mut nearby =
-            self.log.facts[first..].iter().take_while(|fact| fact.time < until + RECONNECTION_MS);
-        let is_operated = nearby.any(|fact| {
+        // A promotion, and the stop of a replica, suspend the waiting at once.
+        let earliest = report.time.saturating_sub(DETECTION_MS).max(stay.span.0);
+        let period = earliest..until + RECONNECTION_MS;
+        let first = self.log.facts.partition_point(|fact| fact.time < earliest);
+        let nearby = self.log.facts[first..].iter().take_while(|fact| period.contains(&fact.time));
+        let operations = nearby.filter(|fact| {
             fact.is(Code::Result) && fact.action != "monitor" && self.is_own(&fact.resource)
         });
+        let from = operations.last().map_or(earliest, |fact| fact.time);
+
         let is_known = known.last().is_some_and(|gap| gap.possible.1 >= from);
-        if primary != report.subject() || is_operated || is_known {
+        if is_known || until < from + RECONNECTION_MS {
             return None;
         }
 

@@ -445,7 +445,7 @@ impl Alarm {
     fn send(&mut self, label: Label, text: Text, cause: &Cause, view: &View) -> Message {
         let has_outage =
             !cause.down.is_empty() || self.failure(view).is_some_and(Failure::has_outage);
-        let is_other_fault = self.reports_other_fault();
+        let is_other_fault = cause.down.is_empty() && self.reports_other_fault();
         let episode = &mut self.episode;
         let present_kind = match () {
             () if episode.failure.is_some() || !cause.is_active() => Kind::Incident,

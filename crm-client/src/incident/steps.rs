@@ -12,6 +12,8 @@ use super::words::{outcome, some};
 
 /// Similar events belong to one step if they are at most this far apart, or repeat a failure.
 const SIMILAR_MS: u64 = 60_000;
+/// The same for the operations of different services.
+const TOGETHER_MS: u64 = 1000;
 
 /// A step whose text is `before`, the names, `after` and the places.
 struct Draft<'a> {
@@ -80,9 +82,10 @@ pub fn steps(
                 && it.names.len() < 64
                 && draft.names.iter().any(|name| it.names.contains(name))
                 && log.facts[it.at].causes != fact.causes;
-            // A step has the time of its last operation, which a slow fence device must not delay for a service.
-            let is_of_service = |fact: &Fact<'_>| catalog.part_of(&fact.resource).is_some();
-            let is_alike = is_of_service(fact) == is_of_service(&log.facts[it.at]);
+            // A step has the time of its last operation, so another service joins it only at about the same time.
+            let last = &log.facts[it.at];
+            let service = |fact: &Fact<'_>| catalog.service_of(&fact.resource, fact.time);
+            let is_alike = service(fact) == service(last) || last.time + TOGETHER_MS >= fact.time;
             (fact.failed && draft.names.is_empty())
                 || (is_close && is_parallel && is_alike && !is_repeated)
         });

@@ -124,9 +124,16 @@ impl<'a> Interruption<'_, 'a> {
         let first = &self.entries[0];
         let log = self.signs.log;
 
-        // A state that was derived from a history of release 0.5 can be much later than its cause.
         let recently = first.time.saturating_sub(LAG_MS);
-        let from = if first.term.is_some() { recently } else { before.time.min(recently) };
+        let from = match first.term {
+            // An event after which the service was still recorded as working has not interrupted it.
+            Some(_) if before.status == Status::Up => {
+                recently.max(before.time.saturating_sub(CONDITION_LAG_MS))
+            }
+            Some(_) => recently,
+            // A state that was derived from a history of release 0.5 can be much later than its cause.
+            None => before.time.min(recently),
+        };
         let period = (from.max(self.not_before), self.end());
 
         let coordinator = first.record.map(|record| &log.facts[record].event.node);

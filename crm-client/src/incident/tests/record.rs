@@ -420,3 +420,25 @@ fn a_standby_just_after_the_return_of_a_node_is_no_part_of_its_failure() {
     let with_outage = incidents.iter().filter(|incident| !incident.outages.is_empty());
     assert_eq!(Vec::from_iter(with_outage.map(|incident| incident.class)), [Class::Planned]);
 }
+
+#[test]
+fn a_loss_that_the_service_has_survived_does_not_begin_its_next_interruption() {
+    let mut story = Story::recorded();
+    story.by("n3").lose(60_000, "n1");
+    story.by("n1 n2").lose(60_000, "n3");
+    story.by(ALL).term(69_000, "n1", true);
+    story.record(69_000, "n1", "vm", "up", "n1");
+
+    let commit = story.add(70_000, Code::Commit, "n1", &[]).id;
+    let plan = story.plan(70_000, &[commit]);
+    story.op(70_200, "stop", "vm", "n1", plan);
+    story.record(70_200, "n1", "vm", "down", "");
+    story.op(71_200, "start", "vm", "n2", plan);
+    story.record(71_200, "n1", "vm", "up", "n2");
+
+    let incidents = story.analyze().incidents;
+    let interrupts =
+        |incident: &&Incident| incident.outages.iter().any(|outage| outage.service == "vm");
+    let classes = incidents.iter().filter(interrupts).map(|incident| incident.class);
+    assert_eq!(Vec::from_iter(classes), [Class::Planned]);
+}

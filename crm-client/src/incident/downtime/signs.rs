@@ -157,7 +157,11 @@ impl<'s, 'a> Signs<'s, 'a> {
         let unseen = nodes.of_unseen(observers, node, reaction, period.1);
         let unseen = unseen.filter(|_| !self.catalog.is_remote(node));
 
-        let absence = absences.into_iter().chain(unseen).min_by_key(|absence| absence.from)?;
+        absences.extend(unseen);
+
+        // A node's own account of its reset may have the earliest beginning, but its peers have noticed the loss first.
+        let first_noticed = absences.iter().filter_map(|absence| absence.noticed).min();
+        let absence = absences.into_iter().min_by_key(|absence| absence.from)?;
         let reset = events(Code::Started).map(|at| &self.log.facts[at]).find(|own| own.is_reset());
         let ended_at = nodes.next_time(node, &ENDINGS, absence.from);
         let ends = [absence.dead_by, reset.map(Fact::latest), Some(ended_at)];
@@ -166,7 +170,7 @@ impl<'s, 'a> Signs<'s, 'a> {
             sign: absence.sign,
             from: absence.from,
             certain_from: ends.into_iter().flatten().min().unwrap_or(OPEN),
-            noticed: absence.noticed,
+            noticed: absence.noticed.and(first_noticed),
             absence: Some(absence),
             is_awaited: unseen.is_some() && reaction.is_none() && reset.is_none(),
         })

@@ -442,3 +442,20 @@ fn a_loss_that_the_service_has_survived_does_not_begin_its_next_interruption() {
     let classes = incidents.iter().filter(interrupts).map(|incident| incident.class);
     assert_eq!(Vec::from_iter(classes), [Class::Planned]);
 }
+
+#[test]
+fn the_return_of_a_node_during_the_recovery_does_not_prolong_the_detection() {
+    let mut story = Story::recorded();
+    story.add(59_000, Code::Commit, "n1", &[]);
+    let loss = story.by("n2 n3").lose(60_000, "n1");
+    story.term(63_000, "n2", true);
+    story.record(63_000, "n2", "vm", "down", "");
+    let plan = story.fence(63_000, "n1", loss);
+
+    story.start(70_000, "n1", "reset");
+    story.by(ALL).op(75_000, "start", "vm", "n2", plan);
+    story.record(75_000, "n2", "vm", "up", "n2");
+
+    let [outage] = &story.outages_of("vm")[..] else { panic!() };
+    assert_eq!(outage.began.earliest_ms + outage.phases.detection_ms, T0 + 63_000);
+}

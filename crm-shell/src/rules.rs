@@ -204,7 +204,7 @@ mod tests {
         let named = lists
             .into_iter()
             .flat_map(|(level, names)| names.iter().map(move |name| (level, *name)));
-        let named = named.chain(FREE_TEXT.iter().map(|it| (it.0, it.1)));
+        let named = named.chain(FREE_TEXT.iter().map(|&(level, name, _)| (level, name)));
         for (level, name) in named {
             assert!(level.commands().iter().any(|it| it.name == name), "{level:?} {name}");
         }

@@ -108,7 +108,8 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
         addresses.push(options::interface_address(call, interface)?.to_string());
     }
 
-    let (mut name, mut port) = (None, None);
+    let mut name = None;
+    let mut port = None;
     for word @ &Operand { at, text } in &given.operands {
         match text.split_once('=') {
             Some(("name", text)) if !text.is_empty() => name = Some(text.to_string()),

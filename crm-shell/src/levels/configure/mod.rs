@@ -487,7 +487,9 @@ fn do_commit(session: &mut Session, call: &Call<'_>) -> Outcome {
     let given = Given::read(call)?;
     let reason = given.reason();
 
-    let (mut force, mut replaces, mut trial) = (false, false, None);
+    let mut force = false;
+    let mut replaces = false;
+    let mut trial = None;
     let mut words = given.operands.iter();
     while let Some(word) = words.next() {
         match word.text {
